@@ -9,8 +9,8 @@ use clap_complete::Shell;
 
 use crate::args::GlobalArgs;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, duplicates, embed, get, index, jobs, keys, learn, list, model,
-    python, recommend, search, serve, status, subscription, update,
+    Context, alias, certs, cluster, collection, delete, duplicates, embed, erase, get, index, jobs, keys, learn, list,
+    model, python, recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print_line};
@@ -173,6 +173,11 @@ pub(crate) enum Command {
     Update(Box<update::UpdateArgs>),
     /// Delete images by ID or by filter
     Delete(delete::DeleteArgs),
+    /// Erase all that has been deleted from the disks of all nodes, and wait until it is gone
+    ///
+    /// Nodes also do this on their own, within 24 hours of a deletion. Images that have not been deleted are not
+    /// affected. Exits with 1 if a node is unreachable; that node erases its disk when it returns.
+    EraseDeleted,
     /// Import Parquet files into a collection (needs the Python package)
     #[command(disable_help_flag = true)]
     Import(python::PythonArgs),
@@ -271,6 +276,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Migrate(args) => python::run(&context.global, "migrate", &args),
         Command::Backup(args) => backup::run(&context, args).await,
         Command::Restore(args) => backup::run_restore(&context, args).await,
+        Command::EraseDeleted => erase::run(&context).await,
         Command::Status => status::run(&context).await,
         Command::Cluster(command) => cluster::run(&context, command).await,
         Command::Collection(command) => collection::run(&context, command).await,

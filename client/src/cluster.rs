@@ -4,9 +4,9 @@
 //! with replicas on several nodes. Rebalancing moves replicas between nodes, and resharding moves slots between groups.
 
 use omma_proto::v1::{
-    DrainNodeRequest, GetClusterStatusRequest, GetClusterStatusResponse, ListMovesRequest, Move, PauseMovesRequest,
-    RecoverClusterRequest, RecoverClusterResponse, RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest,
-    SlotMove, UndrainNodeRequest,
+    DrainNodeRequest, EraseDeletedDataRequest, GetClusterStatusRequest, GetClusterStatusResponse, GetErasureRequest,
+    GetErasureResponse, ListMovesRequest, Move, PauseMovesRequest, RecoverClusterRequest, RecoverClusterResponse,
+    RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest, SlotMove, UndrainNodeRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -109,6 +109,28 @@ impl Omma {
     pub async fn recover_cluster(&self, request: RecoverClusterRequest) -> Result<RecoverClusterResponse, ClientError> {
         let send = |request| async move { self.cluster_service().recover_cluster(request).await };
         self.call("RecoverCluster", request, send).await
+    }
+
+    /// Makes every shard node erase from its disk all that has been deleted so far. Returns an ID for
+    /// [`Omma::get_erasure`].
+    ///
+    /// # Errors
+    /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
+    pub async fn erase_deleted_data(&self) -> Result<u64, ClientError> {
+        let request = EraseDeletedDataRequest {
+            request_id: new_request_id(),
+        };
+        let send = |request| async move { self.cluster_service().erase_deleted_data(request).await };
+        Ok(self.call("EraseDeletedData", request, send).await?.erasure_id)
+    }
+
+    /// Returns which shard nodes have completed an erasure.
+    ///
+    /// # Errors
+    /// Fails with `InvalidArgument` if `erasure_id` does not come from [`Omma::erase_deleted_data`].
+    pub async fn get_erasure(&self, erasure_id: u64) -> Result<GetErasureResponse, ClientError> {
+        let send = |request| async move { self.cluster_service().get_erasure(request).await };
+        self.call("GetErasure", GetErasureRequest { erasure_id }, send).await
     }
 
     /// Returns the slot moves that are in progress.

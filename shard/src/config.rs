@@ -66,6 +66,10 @@ pub struct ShardArgs {
     #[arg(long, env = "OMMA_RETRY_WINDOW", default_value_t = 600, value_name = "SECONDS",
           value_parser = clap::value_parser!(u64).range(1..=7 * 86_400))]
     pub retry_window: u64,
+    /// Erase deleted data from the disk at least this often. Each erasure rewrites the replicas that had deletions.
+    #[arg(long, env = "OMMA_ERASURE_INTERVAL", default_value_t = 20 * 3600, value_name = "SECONDS",
+          value_parser = clap::value_parser!(u64).range(1..=30 * 86_400))]
+    pub erasure_interval: u64,
     /// Fail a job that has made no progress for this many seconds because of errors. The limit is 12 times as long if
     /// the cluster is merely overloaded, and 1/20 as long for errors that retries cannot fix.
     #[arg(long, default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=7 * 86_400))]

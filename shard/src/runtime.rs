@@ -33,6 +33,21 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     }
 }
 
+/// Runs long `work` on a thread of its own. Unlike with [`blocking`], the process does not wait for it when it shuts down.
+///
+/// # Errors
+/// Fails if the thread cannot be started, or if `work` panics.
+pub(crate) async fn detached<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    let thread = std::thread::Builder::new().name(name.to_owned());
+    // The caller may have stopped waiting for the result.
+    thread.spawn(move || drop(sender.send(work())))?;
+    receiver.await.map_err(|_| io::Error::other("the thread has panicked"))
+}
+
 /// Like [`blocking`], but holds `permit` until `work` finishes, even if the caller is cancelled.
 pub(crate) async fn blocking_with_permit<T: Send + 'static>(
     permit: impl Send + 'static,

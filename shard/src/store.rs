@@ -9,6 +9,7 @@
 //! crash, the store therefore recovers to a state that it had at some point since the last flush.
 
 mod batch;
+mod erasure;
 mod integrity;
 mod recovery;
 mod view;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 
 pub use self::batch::Batch;
 pub(crate) use self::batch::{Lookup, StagedTable};
+pub(crate) use self::erasure::{JOURNAL_BYTES, ReplacedFiles};
 use self::view::SnapshotTracker;
 pub use self::view::TableView;
 
@@ -42,6 +44,8 @@ const MAX_JOURNAL_BYTES: u64 = 128 << 20;
 const WORKER_THREADS: usize = 4;
 /// Number of keys that [`Table::remove_prefix`] removes in one batch.
 const REMOVALS_PER_BATCH: usize = 1024;
+/// A key that no table uses.
+const UNUSED_KEY: [u8; 1] = [0];
 
 /// An error of the store or of the Raft log. Flushed data is safe, except after [`StoreError::Damaged`].
 #[derive(Debug, Clone, thiserror::Error)]
@@ -340,8 +344,7 @@ impl Table {
     pub fn release_old_versions(&self) -> Result<(), StoreError> {
         // fjall frees old versions when it rotates a memtable, but only a non-empty one. So write a tombstone for a key
         // that no table uses.
-        let unused_key = [0_u8];
-        self.remove(unused_key)?;
+        self.remove(UNUSED_KEY)?;
 
         let TableView { keyspace, store, .. } = &self.0;
         keyspace

@@ -165,7 +165,9 @@ fn node_json(id: u64, state: NodeState) -> Value {
 
 /// Polls `progress` until it returns `None`, and prints each change. Failed requests are retried, because the operation
 /// continues in the cluster regardless.
-async fn poll_until_done(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> Result<(), CliError> {
+pub(super) async fn poll_until_done(
+    progress: impl AsyncFn() -> Result<Option<String>, CliError>,
+) -> Result<(), CliError> {
     let mut last_printed = String::new();
     loop {
         match progress().await {

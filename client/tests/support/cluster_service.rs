@@ -114,6 +114,17 @@ impl ClusterService for Shared {
         }
     }
 
+    async fn erase_deleted_data(
+        &self,
+        _: Request<EraseDeletedDataRequest>,
+    ) -> Result<Response<EraseDeletedDataResponse>, Status> {
+        Err(Status::unimplemented("the fake server has no disk"))
+    }
+
+    async fn get_erasure(&self, _: Request<GetErasureRequest>) -> Result<Response<GetErasureResponse>, Status> {
+        Err(Status::unimplemented("the fake server has no disk"))
+    }
+
     async fn pause_moves(&self, _: Request<PauseMovesRequest>) -> Result<Response<PauseMovesResponse>, Status> {
         self.lock().moves_paused = true;
         Ok(Response::new(PauseMovesResponse {}))

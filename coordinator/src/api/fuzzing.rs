@@ -204,6 +204,8 @@ mod tests {
             ..Default::default()
         });
         seed!(GetClusterStatusRequest {});
+        seed!(EraseDeletedDataRequest { ..Default::default() });
+        seed!(GetErasureRequest { erasure_id: 7 });
         seed!(RecoverClusterRequest { ..Default::default() });
         seed!(PauseMovesRequest { ..Default::default() });
         seed!(ResumeMovesRequest { ..Default::default() });

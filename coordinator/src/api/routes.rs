@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 use axum::http::Method;
 
 use super::backup::{restore, snapshots};
-use super::cluster::{self, models, nodes, recovery};
+use super::cluster::{self, erasure, models, nodes, recovery};
 use super::collections::{aliases, deletion, fields, learn, manage as collections, stored_weights};
 use super::images::{delete, ingest, matching, read, update, upsert};
 use super::rpc::table::RpcTable;
@@ -217,6 +217,13 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
     table
         .idempotent(Admin, nodes::set_group_count, |_| Cluster)
         .json_route(PUT, "/v1/cluster/group-count");
+    table
+        .idempotent(Admin, erasure::start, |_| Cluster)
+        .json_route(POST, "/v1/cluster/erasures");
+    table
+        .unary(Admin, erasure::get, |_| Cluster)
+        .treat_as_read()
+        .json_route(GET, "/v1/cluster/erasures/{erasure_id}");
     // A recovery cannot save its response without a quorum. It needs no request ID, because repeating it has no effect.
     table
         .unary(Admin, recovery::recover, |_| Cluster)

@@ -46,6 +46,8 @@ pub(crate) struct ClusterMap {
     pub(crate) slot_moves: Vec<SlotMove>,
     /// The ID of the latest slot move.
     pub(crate) last_move_id: u64,
+    /// The ID of the latest request of a client to erase deleted data from the disks.
+    pub(crate) last_manual_erasure_id: u64,
     /// The desired number of shard groups.
     pub(crate) target_groups: u32,
     collections_by_uid: BTreeMap<u64, Arc<Collection>>,
@@ -181,6 +183,7 @@ impl ClusterMap {
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,
+            last_manual_erasure_id: metadata.last_manual_erasure_id,
             target_groups: match metadata.target_groups {
                 // No number has been requested, so the current number stays.
                 0 => groups.len() as u32,

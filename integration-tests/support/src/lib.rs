@@ -60,6 +60,21 @@ pub fn shared_data(relative: &str) -> Option<PathBuf> {
     path
 }
 
+/// Returns the files below `folder` that contain any of `needles`. Files that disappear meanwhile are skipped.
+pub fn files_containing(folder: &Path, needles: &[impl AsRef<[u8]>]) -> Vec<PathBuf> {
+    let contains_needle = |path: &PathBuf| {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        needles
+            .iter()
+            .any(|needle| memchr::memmem::find(&bytes, needle.as_ref()).is_some())
+    };
+    let entries = walkdir::WalkDir::new(folder).into_iter().flatten();
+    entries
+        .map(walkdir::DirEntry::into_path)
+        .filter(contains_needle)
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -28,6 +28,7 @@ mod disk_faults;
 mod documents;
 mod duplicates;
 mod encoder_nodes;
+mod erasure;
 mod every_metric;
 mod exploring;
 mod external_versions;

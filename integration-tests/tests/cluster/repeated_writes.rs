@@ -144,6 +144,7 @@ const OTHER_WRITES: &[Case] = &[
     Case { route: "DELETE /v1/deleted-collections/{collection}", before: &[CREATE, DELETE], write: "DELETE deleted-collections/$", between: &[CREATE, PUT] },
     Case { route: "PUT /v1/aliases/{alias}", before: &[CREATE, CREATE_OTHER], write: ALIAS, between: &[SWITCH] },
     Case { route: "DELETE /v1/aliases/{alias}", before: &[CREATE, ALIAS], write: "DELETE aliases/$-live", between: &[ALIAS] },
+    Case { route: "POST /v1/cluster/erasures", before: &[], write: "POST cluster/erasures", between: &["POST cluster/erasures"] },
     Case { route: "POST /v1/cluster/moves/pause", before: &[], write: "POST cluster/moves/pause", between: &["POST cluster/moves/resume"] },
     // Moves stay paused from here on, so that nothing changes by itself.
     Case { route: "POST /v1/cluster/moves/resume", before: &[], write: "POST cluster/moves/resume", between: &["POST cluster/moves/pause"] },

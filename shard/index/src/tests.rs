@@ -4,6 +4,7 @@ pub(crate) mod allocator;
 mod changes;
 pub(crate) mod data;
 mod edge_cases;
+mod erasure;
 mod export;
 mod out_of_distribution;
 mod query_sample;

@@ -34,7 +34,7 @@ const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
     (
         "omma.internal.v1.PlacementService",
         SHARDS,
-        &["ObserveNode", "ChangeMembers"],
+        &["ObserveNode", "ChangeMembers", "GetReadIndex"],
     ),
     (
         "omma.internal.v1.PlacementService",

@@ -62,6 +62,7 @@ define_rpcs! {
     MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, RPC_TIMEOUT;
     ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, RPC_TIMEOUT;
     PlacementServiceClient::observe_node(ObserveNodeRequest) -> ObserveNodeResponse, RPC_TIMEOUT;
+    PlacementServiceClient::get_read_index(GetReadIndexRequest) -> GetReadIndexResponse, RPC_TIMEOUT;
     PlacementServiceClient::change_members(ChangeMembersRequest) -> ChangeMembersResponse, RPC_TIMEOUT * 2;
 }
 

@@ -11,6 +11,7 @@ use prost::Message;
 
 use super::Cluster;
 use crate::group::{AppliedProposal, Barrier, Role};
+use crate::metadata::feature_level;
 
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -36,6 +37,9 @@ impl Cluster {
         match &command.command {
             Some(Command::CompleteRecovery(recovery)) => self.check_in_recovery(recovery.generation)?,
             _ => self.check_not_recovering()?,
+        }
+        if matches!(command.command, Some(Command::RequestErasure(_))) {
+            feature_level::require_upgraded(&self.metadata.current())?;
         }
 
         let proposal = self

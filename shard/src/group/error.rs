@@ -23,7 +23,7 @@ pub enum GroupError {
 }
 
 /// Returns a group's name for error messages. Users know group 0 only as the metadata group.
-pub(super) fn group_name(group: GroupId) -> String {
+pub(crate) fn group_name(group: GroupId) -> String {
     if group == METADATA_GROUP {
         "the metadata group".to_owned()
     } else {
@@ -62,7 +62,7 @@ impl GroupError {
     }
 
     /// The replica has been shut down.
-    pub(super) fn stopped(group: GroupId) -> Self {
+    pub(crate) fn stopped(group: GroupId) -> Self {
         Self::new(
             Reason::ShuttingDown,
             format!("the replica of {} is stopped", group_name(group)),

@@ -11,10 +11,12 @@
 //! | elections | `failover` replaces a silent leader quickly; `vote_blackout` delays voting after a restart |
 //! | membership changes | `members`; `force_quorum` bypasses consensus after a majority is lost |
 //! | persistence | `storage` implements openraft's log storage on the write-ahead log in `crate::log` |
+//! | erasure | `erasure` removes applied entries from the disk |
 //! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them; `snapshot` receives snapshots |
 //! | encoding | `wire` converts between openraft's types and protobuf, for both the network and the disk |
 
 mod barrier;
+mod erasure;
 pub mod error;
 mod failover;
 mod force_quorum;

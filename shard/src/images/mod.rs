@@ -29,6 +29,8 @@ pub use apply::command;
 pub use indexes::cache::RecordCache;
 pub use indexes::config::IndexingConfig;
 pub(crate) use indexes::query_samples::QuerySamples;
+pub(crate) use maintenance::CompactionPermit;
+pub(crate) use maintenance::erasure::PreparedErasure;
 pub use read::count::MAX_DELETES_PER_COMMAND;
 pub use read::list::ListOptions;
 pub(crate) use read::neighbors::{KnnQuery, SearchScope, best_embedding_score};

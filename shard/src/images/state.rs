@@ -14,9 +14,11 @@ use std::time::Duration;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_proto::internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
+use tokio::sync::oneshot;
 
 use super::IndexingConfig;
 use super::maintenance::Maintenance;
+use super::maintenance::erasure::Preparation;
 use super::replica::data::ReplicaData;
 use super::replica::preload::PreloadedIndexes;
 use super::replica::{Replica, generations};
@@ -31,7 +33,7 @@ use crate::store::Store;
 #[derive(Clone)]
 pub struct ImageState {
     pub(super) replica: Arc<Replica>,
-    _maintenance: Arc<Maintenance>,
+    maintenance: Arc<Maintenance>,
 }
 
 /// Statistics of a replica's state.
@@ -83,10 +85,7 @@ impl ImageState {
     ) -> Result<Self, StateError> {
         let replica = Arc::new(Replica::open(store, group, config, preloaded)?);
         let maintenance = Arc::new(Maintenance::start(replica.clone())?);
-        Ok(Self {
-            replica,
-            _maintenance: maintenance,
-        })
+        Ok(Self { replica, maintenance })
     }
 
     /// Durably removes everything stored for `group`. Its state must not be in use.
@@ -95,6 +94,12 @@ impl ImageState {
     /// Fails if a table or a checkpoint cannot be removed.
     pub fn remove(store: &Store, group: GroupId) -> Result<(), StateError> {
         generations::remove_all(store, group)
+    }
+
+    /// Begins to erase everything that has been removed from the replica so far. The channel is closed without a result
+    /// if the replica stops.
+    pub(crate) fn prepare_erasure(&self) -> oneshot::Receiver<Preparation> {
+        self.maintenance.prepare_erasure()
     }
 
     pub(super) fn data(&self) -> Arc<ReplicaData> {

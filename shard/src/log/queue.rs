@@ -6,14 +6,16 @@
 //! A *frame* is one atomic write to the WAL.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::log::{Change, Writer};
 use crate::metrics::{FSYNC_ENTRIES, FSYNC_SECONDS};
+use crate::store::StoreError;
 
 /// Maximum number of queued requests. A full queue applies backpressure: senders wait until it has room.
 pub(crate) const QUEUE_CAPACITY: usize = 4096;
@@ -47,6 +49,8 @@ pub(crate) struct FlushStats {
 /// A request to the writer thread.
 pub(crate) enum WriterRequest {
     Write(WriteOperation),
+    /// Runs [`Writer::replace_all_segments`] after the operations that were queued earlier, and sends its result.
+    ReplaceSegments(oneshot::Sender<Result<Vec<PathBuf>, StoreError>>),
     /// Stops the thread after it has written the operations that were queued earlier.
     Stop,
 }
@@ -56,18 +60,22 @@ pub(crate) enum WriterRequest {
 /// The order of the parameters matters. They are dropped in reverse, so by the time a sender sees the queue close,
 /// `writer` has released the WAL's directory lock.
 pub(crate) fn run_writer_loop(mut queue: mpsc::Receiver<WriterRequest>, mut writer: Writer) {
-    let mut stopping = false;
-    while !stopping && let Some(first_request) = queue.blocking_recv() {
+    while let Some(first_request) = queue.blocking_recv() {
         let mut batch = Vec::new();
-        stopping = fill_batch(first_request, &mut queue, &mut batch);
+        let other_request = fill_batch(first_request, &mut queue, &mut batch);
 
-        if !commit_batch(&mut writer, batch) {
-            continue;
+        let is_idle = || other_request.is_none() && queue.is_empty();
+        if commit_batch(&mut writer, batch)
+            && let Err(error) = writer.compact(is_idle)
+        {
+            tracing::error!(%error, "cannot compact the Raft log; it accepts no more writes");
         }
 
-        let is_idle = || !stopping && queue.is_empty();
-        if let Err(error) = writer.compact(is_idle) {
-            tracing::error!(%error, "cannot compact the Raft log; it accepts no more writes");
+        match other_request {
+            Some(WriterRequest::Stop) => return,
+            // The sender may have stopped waiting for the result.
+            Some(WriterRequest::ReplaceSegments(result)) => drop(result.send(writer.replace_all_segments())),
+            Some(WriterRequest::Write(_)) | None => {}
         }
     }
 }
@@ -113,17 +121,17 @@ fn commit_batch(writer: &mut Writer, mut batch: Vec<WriteOperation>) -> bool {
 
 /// Adds `first_request` and the requests queued behind it to `batch`, until the queue is empty or the batch is full.
 ///
-/// Returns whether it received [`WriterRequest::Stop`].
+/// A request that is not a write also ends the batch, and is returned.
 fn fill_batch(
     first_request: WriterRequest,
     queue: &mut mpsc::Receiver<WriterRequest>,
     batch: &mut Vec<WriteOperation>,
-) -> bool {
+) -> Option<WriterRequest> {
     let mut batch_bytes = 0;
     let mut next_request = Some(first_request);
     while let Some(request) = next_request {
         let WriterRequest::Write(operation) = request else {
-            return true;
+            return Some(request);
         };
         batch_bytes += operation.changes.iter().map(Change::encoded_len).sum::<usize>();
         batch.push(operation);
@@ -133,7 +141,7 @@ fn fill_batch(
         }
         next_request = queue.try_recv().ok();
     }
-    false
+    None
 }
 
 #[cfg(test)]
@@ -164,7 +172,8 @@ mod tests {
 
         let first_request = queue.blocking_recv().unwrap();
         let mut batch = Vec::new();
-        let stopping = fill_batch(first_request, &mut queue, &mut batch);
+        let other_request = fill_batch(first_request, &mut queue, &mut batch);
+        let stopping = matches!(other_request, Some(WriterRequest::Stop));
         assert!(stopping, "all operations before the stop request form one batch");
         assert_eq!(batch.len(), 300);
 

@@ -410,6 +410,36 @@ fn group_that_never_purges_does_not_pin_old_segments() {
     reopen_and_compare(&model, dir.path()).unwrap();
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 20, ..ProptestConfig::default() })]
+    #[test]
+    fn replaced_segments_hold_only_live_entries(steps in prop::collection::vec(any_step(), 1..100)) {
+        const SECRET: &[u8] = b"a secret that was purged or truncated";
+        let secret_entry = |group, index| Change::Entry { group, index, value: SECRET.to_vec() };
+
+        let dir = tempfile::tempdir().unwrap();
+        let mut model = Model::new();
+        let mut log = open_log(dir.path()).unwrap();
+        for (index, step) in (0..).zip(&steps) {
+            log.writer.write(&[secret_entry(8, index), secret_entry(9, index)]).unwrap();
+            if !matches!(step, Step::Reopen) {
+                write_step(&mut log.writer, &mut model, step).unwrap();
+            }
+            log.writer.compact(|| false).unwrap();
+        }
+        let end = steps.len() as u64;
+        log.writer.write(&[Change::Purge { group: 8, to: end }, Change::Truncate { group: 9, from: 0 }]).unwrap();
+
+        let old_paths = log.writer.replace_all_segments().unwrap();
+        compare_with_model(&model, &log.reader).unwrap();
+        drop(log);
+
+        prop_assert!(!old_paths.is_empty() && old_paths.iter().all(|path| !path.exists()));
+        prop_assert_eq!(omma_test_support::files_containing(dir.path(), &[SECRET]), Vec::<PathBuf>::new());
+        reopen_and_compare(&model, dir.path()).unwrap();
+    }
+}
+
 /// When the disk is full, the node rejects the writes that would otherwise drive compaction.
 #[test]
 fn purge_reclaims_space_without_further_writes() {

@@ -158,6 +158,36 @@ impl Writer {
         })
     }
 
+    /// Moves all live entries to a new segment, so that the WAL keeps no byte of a truncated or purged entry. Writes wait
+    /// meanwhile, so the caller should first purge what it can.
+    ///
+    /// Returns the paths of all older segments, which are deleted in the background.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, now or in any earlier operation: after the first failure, the WAL rejects all writes.
+    pub(crate) fn replace_all_segments(&mut self) -> Result<Vec<PathBuf>, StoreError> {
+        let mut old_paths = Vec::new();
+        self.run_unless_failed(|writer| {
+            let dir = &writer.reader.0.dir;
+            old_paths.extend(segment::list(dir)?.into_iter().map(|number| segment::path(dir, number)));
+
+            writer.roll_over()?;
+            let first_new_segment = writer.active.number;
+            let oldest_old_segment = |writer: &Self| {
+                let oldest = writer.reader.index().oldest_live_segment();
+                oldest.filter(|segment| *segment < first_new_segment)
+            };
+            while let Some(segment) = oldest_old_segment(writer) {
+                writer.begin_rewrite(segment);
+                while !writer.rewrite.pending_entries.is_empty() {
+                    writer.copy_pending_chunk()?;
+                }
+            }
+            writer.delete_obsolete_segments()
+        })?;
+        Ok(old_paths)
+    }
+
     #[cfg(test)]
     pub(super) fn is_active_segment_preallocated(&self) -> bool {
         self.active.is_preallocated
@@ -274,13 +304,22 @@ impl Writer {
             let Some(segment) = self.pick_segment_to_rewrite().filter(|segment| *segment < end_segment) else {
                 return Ok(false);
             };
-            let pending_entries = self.reader.index().live_entries_in(segment);
-            self.rewrite = Rewrite {
-                segment,
-                pending_entries,
-            };
+            self.begin_rewrite(segment);
         }
+        self.copy_pending_chunk()?;
+        Ok(true)
+    }
 
+    fn begin_rewrite(&mut self, segment: u32) {
+        let pending_entries = self.reader.index().live_entries_in(segment);
+        self.rewrite = Rewrite {
+            segment,
+            pending_entries,
+        };
+    }
+
+    /// Appends copies of the next entries of the rewrite that is in progress.
+    fn copy_pending_chunk(&mut self) -> io::Result<()> {
         let mut contents = FrameContents::default();
         while contents.entries.len() < self.rewrite_chunk_bytes()
             && let Some((group, index)) = self.rewrite.pending_entries.pop_front()
@@ -299,7 +338,7 @@ impl Writer {
 
         // The copies do not count as regular writes.
         self.bytes_since_rewrite = 0;
-        Ok(true)
+        Ok(())
     }
 
     /// Deletes all segments before the oldest one that has live entries.

@@ -173,6 +173,7 @@ pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Comm
     let deleted = metadata.deleted_collections.remove(position);
     metadata.jobs.retain(|job| job.collection_uid != uid);
     metadata.subscriptions.retain(|entry| entry.collection_uid != uid);
+    super::erasure::request_after_purge(metadata);
 
     let collection = collection_of(&deleted).cloned().unwrap_or_default();
     if deleted.deletion.is_some_and(|deletion| deletion.delete_unused_models) {

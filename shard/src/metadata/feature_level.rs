@@ -11,6 +11,7 @@
 //! The level also guards the commands of shard groups. Their effect never depends on it. Instead, a leader proposes a
 //! command or a field that the previous release does not know only once [`is_upgraded`] is true.
 
+use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::Metadata;
 
 use crate::group::state_machine::StateError;
@@ -25,6 +26,15 @@ const LEVEL_BEFORE_BOOTSTRAP: u32 = 0;
 /// Returns whether no node of the cluster can still run the first release.
 pub(crate) fn is_upgraded(metadata: &Metadata) -> bool {
     metadata.feature_level > MIN_FEATURE_LEVEL
+}
+
+/// Fails with a retryable error unless [`is_upgraded`].
+pub(crate) fn require_upgraded(metadata: &Metadata) -> Result<(), ApiError> {
+    if is_upgraded(metadata) {
+        return Ok(());
+    }
+    let message = "this request needs the new version of Omma on every shard node: complete the upgrade";
+    Err(ApiError::new(Reason::ClusterForming, message))
 }
 
 /// Raises the cluster's level to `level`, and returns whether it changed. The level is never lowered.

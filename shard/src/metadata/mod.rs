@@ -12,6 +12,7 @@ mod aliases;
 mod collections;
 pub(crate) mod deletion;
 mod effect;
+mod erasure;
 pub(crate) mod feature_level;
 pub(crate) mod fields;
 #[cfg(any(test, fuzzing))]

@@ -9,8 +9,8 @@ use omma_proto::v1::{Collection, Model};
 
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{
-    aliases, collections, deletion, feature_level, fields, groups, jobs, models, moves, nodes, recovery, requests,
-    saved_responses, subscriptions,
+    aliases, collections, deletion, erasure, feature_level, fields, groups, jobs, models, moves, nodes, recovery,
+    requests, saved_responses, subscriptions,
 };
 
 /// The job ID in the outcome of a command that started no job.
@@ -91,6 +91,10 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::CompleteRecovery(command)) => without_collection(Ok(recovery::complete(metadata, command))),
         Some(Command::RaiseFeatureLevel(raise)) => {
             without_collection(Ok(feature_level::raise(metadata, raise.feature_level)))
+        }
+        Some(Command::RequestErasure(_)) => {
+            erasure::request(metadata);
+            without_collection(Ok(true))
         }
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),

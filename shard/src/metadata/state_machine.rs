@@ -70,6 +70,11 @@ impl MetadataStateMachine {
         self.current.subscribe()
     }
 
+    /// Returns the table that holds the metadata.
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
     /// Writes the metadata and Raft's state in one batch. Must run before [`Self::publish`], because it detects changed
     /// subscriptions by comparing them with the published metadata.
     fn save(&self, metadata: &Metadata, raft_state: &Bytes) -> Result<(), StateError> {

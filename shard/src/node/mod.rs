@@ -3,6 +3,7 @@
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 mod collection_metrics;
+mod erasure;
 mod failure;
 mod identity;
 mod job_metrics;
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 use omma_common::tls::Dialer;
 use parking_lot::Mutex;
 
+use self::erasure::Eraser;
 use self::identity::NodeIdentity;
 use crate::accounts::TenantAccounts;
 use crate::admission::Admission;
@@ -51,6 +53,7 @@ pub(crate) struct Node {
     /// The followers whose data differed from the leader's in the last digest comparison, for each shard group that
     /// this node leads.
     divergence: Divergence,
+    eraser: Eraser,
     started_at: Instant,
     /// Declared last, so that the data folder stays locked until the stores are closed.
     _identity: NodeIdentity,
@@ -95,6 +98,9 @@ impl Node {
         });
         let models = Arc::new(models);
 
+        let store = stores.storage.store.clone();
+        let eraser = blocking(move || Eraser::open(&store)).await?;
+
         let accounts = Arc::new(TenantAccounts::new(stores.metadata.clone()));
         let replicas = Arc::new(Replicas::new(
             stores.storage,
@@ -123,6 +129,7 @@ impl Node {
             upserter: Upserter::new(admission.clone(), cluster.metadata.clone(), max_events),
             recall_sampler: RecallSampler::new(config.flags.recall_sample),
             divergence: Divergence::default(),
+            eraser,
             started_at: Instant::now(),
             config,
             models,
@@ -165,6 +172,7 @@ impl Node {
             cluster::slot_moves::run(&self.cluster),
             self.models.run_reconciler(),
             self.models.weights.run_reconciler(),
+            self.eraser.run(&self.cluster),
             background::collection_deletion::run(&self.cluster),
             background::digest_comparison::run(&self.cluster, &self.admission, &self.divergence),
             background::dropped_fields::run(metadata, &self.replicas),

@@ -86,6 +86,7 @@ impl HealthSource for Node {
         }
         collection_metrics::scrape(out, &self.cluster.metadata.current(), &self.replicas.shard_replicas());
         job_metrics::scrape(out, &self.cluster.metadata.current().jobs);
+        self.eraser.scrape(out);
 
         let mut proposal_count = 0;
         let mut proposal_limit = 0;

@@ -92,7 +92,7 @@ pub(super) async fn reset_node(
         before = old_id,
         node_id = identity.node_id,
         damaged = %quarantine_dir.display(),
-        "the node joins again under a new ID and is rebuilt; keep the damaged data for a bug report, or remove it"
+        "the node joins again under a new ID and is rebuilt; the next erasure removes the damaged data"
     );
     Ok(identity)
 }
@@ -100,20 +100,7 @@ pub(super) async fn reset_node(
 /// Moves the data to a new quarantine folder, and returns its path. Removes earlier quarantine folders.
 fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeError> {
     let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{:x}", identity.node_id));
-    let entries = std::fs::read_dir(data_dir)
-        .map_err(io_error(data_dir))?
-        .flatten()
-        .map(|entry| entry.path());
-    let is_old_quarantine = |path: &PathBuf| {
-        path.is_dir()
-            && *path != quarantine_dir
-            && path
-                .file_name()
-                .is_some_and(|name| name.to_string_lossy().starts_with(QUARANTINE_PREFIX))
-    };
-    for path in entries.filter(is_old_quarantine) {
-        std::fs::remove_dir_all(&path).map_err(io_error(&path))?;
-    }
+    remove_quarantine_folders(data_dir, Some(&quarantine_dir))?;
 
     std::fs::create_dir_all(&quarantine_dir).map_err(io_error(&quarantine_dir))?;
     for name in DATA_ENTRIES.into_iter().chain([DAMAGE_MARKER]) {
@@ -126,6 +113,18 @@ fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeE
             .map_err(io_error(data_dir))?;
     }
     Ok(quarantine_dir)
+}
+
+/// Removes all quarantine folders but `kept`.
+pub(super) fn remove_quarantine_folders(data_dir: &Path, kept: Option<&Path>) -> Result<(), NodeError> {
+    for entry in std::fs::read_dir(data_dir).map_err(io_error(data_dir))?.flatten() {
+        let path = entry.path();
+        let is_quarantine = path.is_dir() && entry.file_name().to_string_lossy().starts_with(QUARANTINE_PREFIX);
+        if is_quarantine && Some(&*path) != kept {
+            std::fs::remove_dir_all(&path).map_err(io_error(&path))?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

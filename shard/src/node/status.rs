@@ -50,6 +50,8 @@ impl Node {
             encoder_nodes,
             is_disk_full: self.config.disk_space.check_room_for_images().is_err(),
             is_memory_full: self.config.images.memory.check_room_for_images().is_err(),
+            completed_erasure_id: self.eraser.completed_id(),
+            erasure_activity: self.eraser.activity(),
         }
     }
 

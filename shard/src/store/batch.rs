@@ -36,6 +36,11 @@ impl Batch {
         self.0.is_empty()
     }
 
+    /// Returns whether the batch removes any key.
+    pub(crate) fn has_removals(&self) -> bool {
+        self.0.values().any(Option::is_none)
+    }
+
     /// Estimates how much memory the changes take in a memtable.
     pub(super) fn memtable_bytes(&self) -> usize {
         self.0

@@ -162,7 +162,7 @@ fn has_valid_checksum(batch: &[u8]) -> bool {
 }
 
 /// Returns the paths of the journals by number. The highest number is the newest journal.
-fn list_journals(path: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
+pub(super) fn list_journals(path: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     let mut journals = BTreeMap::new();
     for entry in std::fs::read_dir(path)?.flatten() {
         let file = entry.path();

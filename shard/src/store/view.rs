@@ -158,7 +158,7 @@ impl TableView {
     }
 
     /// Returns the ID and size in bytes of each SSTable in the table's latest state.
-    fn current_sstables(&self) -> Vec<(TableId, u64)> {
+    pub(super) fn current_sstables(&self) -> Vec<(TableId, u64)> {
         self.keyspace
             .tree
             .current_version()

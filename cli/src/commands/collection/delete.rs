@@ -8,6 +8,7 @@ use serde_json::json;
 use super::deleted::format_time;
 use crate::args::RequiredCollectionArg;
 use crate::commands::Context;
+use crate::commands::erase::ERASURE_NOTE;
 use crate::exit::CliError;
 use crate::text::format_count;
 
@@ -40,7 +41,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: DeleteArgs) -> Res
             "Deleted the collection {name}. Until {time}, `omma collection undelete -c {name}` can recover it.\n\
              To free its memory and disk space now, run `omma collection purge -c {name}`."
         ),
-        None => format!("Deleted the collection {name} and every image in it permanently."),
+        None => format!("Deleted the collection {name} and every image in it permanently.\n{ERASURE_NOTE}"),
     };
     context.output.print_result(
         || json!({ "name": name, "deleted": true, "purge_time": purge_time }),

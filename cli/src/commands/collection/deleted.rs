@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::args::RequiredCollectionArg;
 use crate::commands::Context;
+use crate::commands::erase::ERASURE_NOTE;
 use crate::exit::CliError;
 use crate::table::{Column, Table};
 use crate::text::{format_size, format_thousands};
@@ -106,6 +107,6 @@ pub(super) async fn purge(context: &Context, omma: &Omma, args: PurgeArgs) -> Re
     omma.purge_collection(name, args.uid).await?;
     context.output.print_result(
         || json!({ "name": name, "purged": true }),
-        || format!("Purged the deleted collection {name}."),
+        || format!("Purged the deleted collection {name}.\n{ERASURE_NOTE}"),
     )
 }

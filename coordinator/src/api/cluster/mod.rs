@@ -1,5 +1,6 @@
 //! Handlers for cluster administration: status, nodes, models, and the progress of rebalancing and resharding.
 
+pub(super) mod erasure;
 mod health;
 pub(super) mod models;
 mod moves;

@@ -46,7 +46,7 @@ impl_idempotent_request! {
     UndeleteCollectionRequest PurgeCollectionRequest UpdateMatchingImagesRequest
     DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
     CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
-    SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest
+    SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest EraseDeletedDataRequest
 }
 
 /// Returns the saved response to `request`, or otherwise runs `handler` and saves its response. Errors are not saved.

@@ -226,6 +226,11 @@ impl Caller<'_> {
                 .recover_cluster(pb::RecoverClusterRequest::default())
                 .await
                 .map(drop),
+            "EraseDeletedData" => cluster
+                .erase_deleted_data(pb::EraseDeletedDataRequest::default())
+                .await
+                .map(drop),
+            "GetErasure" => cluster.get_erasure(pb::GetErasureRequest::default()).await.map(drop),
             "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
             // A group count of zero is invalid, so an authorized request has no effect.
             "SetGroupCount" => cluster

@@ -22,6 +22,9 @@ pub struct MaintenanceContext<'a, E> {
     pub is_memory_low: bool,
     /// Limits merges to this many vectors. A caller without the memory for a merge lowers it to get a smaller one.
     pub max_merge_size: usize,
+    /// Restricts rebuilds to the segment that still holds this removed key, and makes its rebuild due. See
+    /// [`crate::LiveIndex::removed_key_of_each_segment`].
+    pub key_to_erase: Option<u64>,
 }
 
 impl<'a, E> MaintenanceContext<'a, E> {
@@ -34,6 +37,7 @@ impl<'a, E> MaintenanceContext<'a, E> {
             is_receiving_writes: false,
             is_memory_low: false,
             max_merge_size: usize::MAX,
+            key_to_erase: None,
         }
     }
 

@@ -32,6 +32,19 @@ enum RebuildPlan {
 }
 
 impl LiveIndex {
+    /// Returns one removed key of each segment that has any.
+    ///
+    /// A rebuild drops all removed vectors of a segment, and computes its centroids or graph without them. Once
+    /// [`LiveIndex::is_removed`] is `false` for all of these keys, an export therefore holds no trace of any vector that
+    /// was removed before this call. [`MaintenanceContext::key_to_erase`] forces such a rebuild.
+    pub fn removed_key_of_each_segment(&self) -> Vec<u64> {
+        let first_removed_key = |segment: &dyn Segment| {
+            let row = *segment.rows_removed_since(0).first()?;
+            Some(segment.key(row as usize))
+        };
+        self.segments().iter().filter_map(first_removed_key).collect()
+    }
+
     /// If a rebuild is due, returns the approximate additional memory that it needs, in bytes.
     pub fn rebuild_memory_bytes<E>(&self, context: &MaintenanceContext<E>) -> Option<usize> {
         let segments = self.segments();
@@ -124,6 +137,9 @@ impl LiveIndex {
     }
 
     fn plan_rebuild<E>(&self, segments: &Segments, context: &MaintenanceContext<E>) -> Option<RebuildPlan> {
+        if let Some(key) = context.key_to_erase {
+            return plan_erasure(segments, key);
+        }
         if has_many_removed(segments.growing.live_count(), segments.growing.removed_count()) {
             return Some(RebuildPlan::Growing);
         }
@@ -176,6 +192,17 @@ impl LiveIndex {
         new_segment.copy_live_rows(&old_segment, copied_row_count..old_segment.len());
         Arc::make_mut(&mut self.segments.write()).growing = Arc::new(new_segment);
         Ok(true)
+    }
+}
+
+/// Selects the segment that still holds the removed `key`, if there is one.
+fn plan_erasure(segments: &Segments, key: u64) -> Option<RebuildPlan> {
+    if !segments.is_removed(key) {
+        return None;
+    }
+    match segments.sealed.iter().position(|segment| !segment.find(key).is_empty()) {
+        Some(position) => Some(RebuildPlan::Sealed(position..position + 1)),
+        None => Some(RebuildPlan::Growing),
     }
 }
 

@@ -91,6 +91,9 @@ fn commit(
     } = changes;
 
     let mut batch = staged.batch;
+    if removed_bytes > 0 || batch.has_removals() {
+        data.require_erasure(&mut batch);
+    }
     for (uid, collection) in &collections {
         batch.insert(keys::collection(*uid), message_with_checksum(collection));
     }

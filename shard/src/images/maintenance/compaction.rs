@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::disk_space::DiskFull;
 use crate::format::with_checksum;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::keys;
@@ -20,6 +21,23 @@ pub(super) const IDLE_TIME: Duration = Duration::from_secs(5);
 /// Whether a compaction is running in this process. Several at once would need too much free disk space.
 static IS_COMPACTING: AtomicBool = AtomicBool::new(false);
 
+/// The exclusive permission to compact a table, which lasts until it is dropped.
+pub(crate) struct CompactionPermit(());
+
+impl CompactionPermit {
+    /// Returns the permit, unless another compaction is running.
+    pub(crate) fn try_acquire() -> Option<Self> {
+        let was_running = IS_COMPACTING.swap(true, Ordering::Relaxed);
+        (!was_running).then(|| Self(()))
+    }
+}
+
+impl Drop for CompactionPermit {
+    fn drop(&mut self) {
+        IS_COMPACTING.store(false, Ordering::Relaxed);
+    }
+}
+
 /// The applied index that the maintenance thread last saw, and when it first saw it. Used to detect an idle group.
 pub(super) struct LastApplied {
     pub(super) index: u64,
@@ -33,7 +51,7 @@ fn is_due(removed_bytes: u64, table_bytes: u64) -> bool {
 }
 
 /// Subtracts `reclaimed_bytes` from the count of removed bytes, in memory and in the table.
-fn subtract_removed_bytes(data: &ReplicaData, reclaimed_bytes: u64) -> Result<(), StoreError> {
+pub(super) fn subtract_removed_bytes(data: &ReplicaData, reclaimed_bytes: u64) -> Result<(), StoreError> {
     let _apply_lock = data.apply_lock.lock();
     let remaining_bytes = data.removed_bytes.fetch_sub(reclaimed_bytes, Ordering::Relaxed) - reclaimed_bytes;
     data.table
@@ -51,32 +69,29 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
     }
 
     let removed_bytes = data.removed_bytes.load(Ordering::Relaxed);
-    let table_bytes = data.table.disk_bytes();
-    if last_applied.time.elapsed() < IDLE_TIME || !is_due(removed_bytes, table_bytes) {
-        return;
-    }
-
-    // Estimate the size after compaction. Subtracting `removed_bytes` underestimates it if the store has already freed
-    // some of that data, so the size of the live values serves as a lower bound.
-    let live_bytes: u64 = data.collections.live_collections().iter().map(data_bytes).sum();
-    let compacted_bytes = live_bytes.max(table_bytes.saturating_sub(removed_bytes));
-    if data
-        .config
-        .disk_space
-        .check_room_for_optional_file(compacted_bytes)
-        .is_err()
+    if last_applied.time.elapsed() >= IDLE_TIME
+        && is_due(removed_bytes, data.table.disk_bytes())
+        && check_room(data).is_ok()
+        && let Some(permit) = CompactionPermit::try_acquire()
     {
-        return;
-    }
-
-    let was_running = IS_COMPACTING.swap(true, Ordering::Relaxed);
-    if !was_running {
-        spawn_compaction(data, removed_bytes);
+        spawn_compaction(data, permit);
     }
 }
 
-/// Compacts the table on a new thread, and clears [`IS_COMPACTING`] when done.
-fn spawn_compaction(data: &Arc<ReplicaData>, removed_bytes: u64) {
+/// Checks that the disk has room for the files that a compaction writes.
+pub(super) fn check_room(data: &ReplicaData) -> Result<(), DiskFull> {
+    // Estimate the size after compaction. Subtracting the removed bytes underestimates it if the store has already freed
+    // some of that data, so the size of the live values serves as a lower bound.
+    let removed_bytes = data.removed_bytes.load(Ordering::Relaxed);
+    let live_bytes: u64 = data.collections.live_collections().iter().map(data_bytes).sum();
+    let compacted_bytes = live_bytes.max(data.table.disk_bytes().saturating_sub(removed_bytes));
+    data.config.disk_space.check_room_for_optional_file(compacted_bytes)
+}
+
+/// Compacts the table on a new thread.
+fn spawn_compaction(data: &Arc<ReplicaData>, permit: CompactionPermit) {
+    // Only the holder of the permit lowers this count.
+    let removed_bytes = data.removed_bytes.load(Ordering::Relaxed);
     let table = data.table.clone();
     // A weak reference, because installing a snapshot may replace the data in the meantime.
     let data = Arc::downgrade(data);
@@ -90,11 +105,10 @@ fn spawn_compaction(data: &Arc<ReplicaData>, removed_bytes: u64) {
             Ok(()) => tracing::info!(took = ?started.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }
-        IS_COMPACTING.store(false, Ordering::Relaxed);
+        drop(permit);
     };
 
     if let Err(error) = std::thread::Builder::new().name("compaction".to_owned()).spawn(compact) {
-        IS_COMPACTING.store(false, Ordering::Relaxed);
         tracing::error!(%error, "cannot start a thread");
     }
 }

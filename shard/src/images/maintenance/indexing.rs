@@ -169,8 +169,13 @@ pub(super) fn discount_checkpoint(data: &ReplicaData, collection: &Indexes, coun
         return Ok(());
     }
 
-    // The collection is too small to get a new checkpoint. Delete the change lists last: a restart needs them for as
-    // long as the old checkpoint exists.
+    // The collection is too small to get a new checkpoint.
+    remove_checkpoint(data, collection)
+}
+
+/// Removes the checkpoint of a collection, and the table entries that only a restart from it needs.
+pub(super) fn remove_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+    // Delete the change lists last: a restart needs them for as long as the old checkpoint exists.
     checkpoint::remove(&data.checkpoint_dir, collection.uid)?;
     *collection.checkpoint_extent.lock() = checkpoint::CheckpointExtent::default();
     ObsoleteEntries::find(data, collection)?.delete(data, collection)

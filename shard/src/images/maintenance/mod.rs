@@ -7,6 +7,7 @@
 //! A *checkpoint* is a copy of a collection's indexes on disk. The saved result of a request is called its *outcome*.
 
 mod compaction;
+pub(super) mod erasure;
 mod indexing;
 mod outcomes;
 
@@ -21,7 +22,9 @@ use omma_common::ids::GroupId;
 use omma_index::{LiveIndex, MaintenanceContext, attributes};
 use parking_lot::{Mutex, MutexGuard};
 
+pub(crate) use self::compaction::CompactionPermit;
 use self::compaction::{IDLE_TIME, LastApplied};
+use self::erasure::PreparationRequest;
 use super::indexes::checkpoint;
 use super::indexes::collection::Indexes;
 use super::indexes::vector::VectorIndex;
@@ -62,18 +65,23 @@ pub(in crate::images) struct Maintenance {
     /// Dropping this sender tells the thread to stop.
     stop_sender: Option<mpsc::Sender<()>>,
     thread: Option<std::thread::JoinHandle<()>>,
+    /// A request to prepare an erasure, which the thread takes at the start of its next round.
+    erasure_request: Arc<Mutex<Option<PreparationRequest>>>,
 }
 
 impl Maintenance {
     /// Starts the maintenance thread of `replica`.
     pub(in crate::images) fn start(replica: Arc<Replica>) -> Result<Self, StateError> {
         let (stop_sender, stop_receiver) = mpsc::channel::<()>();
+        let erasure_request = Arc::<Mutex<_>>::default();
+        let thread_request = erasure_request.clone();
         let thread = std::thread::Builder::new()
             .name(format!("images-{}", replica.group))
-            .spawn(move || run(&replica, stop_receiver))?;
+            .spawn(move || run(&replica, stop_receiver, &thread_request))?;
         Ok(Self {
             stop_sender: Some(stop_sender),
             thread: Some(thread),
+            erasure_request,
         })
     }
 }
@@ -88,7 +96,7 @@ impl Drop for Maintenance {
 }
 
 /// Runs maintenance rounds until the sender of `stop_receiver` is dropped.
-fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
+fn run(replica: &Arc<Replica>, stop_receiver: mpsc::Receiver<()>, erasure_request: &Mutex<Option<PreparationRequest>>) {
     omma_encoder::lower_to_job_priority();
 
     let mut state = MaintenanceState {
@@ -107,8 +115,16 @@ fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
 
     let mut wait = Duration::ZERO;
     while let Err(RecvTimeoutError::Timeout) = state.stop_receiver.recv_timeout(wait) {
+        let request = erasure_request.lock().take();
+        let round = || {
+            if let Some(request) = request {
+                // The sender may have stopped waiting for the result.
+                drop(request.send(erasure::prepare(replica, &mut state)));
+            }
+            run_round(replica, &mut state)
+        };
         // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
-        wait = match catch_unwind(AssertUnwindSafe(|| run_round(replica, &mut state))) {
+        wait = match catch_unwind(AssertUnwindSafe(round)) {
             Ok(Ok(true)) => Duration::ZERO,
             Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
             Ok(Err(error)) => {
@@ -170,9 +186,12 @@ impl MaintenanceState {
                 .iter()
                 .any(|current| Arc::ptr_eq(current, vector_index))
         };
-        self.stop_receiver.try_recv() == Err(TryRecvError::Empty)
-            && Arc::ptr_eq(data, &replica.data())
-            && data.collections.indexes(uid).is_some_and(has_vector)
+        self.is_current(replica, data) && data.collections.indexes(uid).is_some_and(has_vector)
+    }
+
+    /// Whether the replica is still running, and no snapshot has replaced `data`.
+    fn is_current(&self, replica: &Replica, data: &Arc<ReplicaData>) -> bool {
+        self.stop_receiver.try_recv() == Err(TryRecvError::Empty) && Arc::ptr_eq(data, &replica.data())
     }
 
     /// Whether `work` must wait because `resource_check` has failed. Logs a warning when the work starts to wait.
@@ -199,13 +218,19 @@ fn run_round(replica: &Replica, state: &mut MaintenanceState) -> Result<bool, St
         maintain_collection(replica, &data, collection, state)
     })?;
 
-    clear_dropped_collections(&data)?;
-    clear_dropped_fields(&data)?;
-    clear_finished_move_logs(&data)?;
-    has_more_work |= outcomes::remove_forgotten(&data, &mut state.outcomes_removed_through)?;
+    has_more_work |= clear_obsolete_entries(&data, state)?;
     compaction::compact_if_worthwhile(&data, &mut state.last_applied);
     release_memory_if_full(&data, &mut state.last_memory_release)?;
     Ok(has_more_work)
+}
+
+/// Removes entries from the table that applied commands have made obsolete. Returns whether more may be left.
+fn clear_obsolete_entries(data: &ReplicaData, state: &mut MaintenanceState) -> Result<bool, StateError> {
+    clear_dropped_collections(data)?;
+    clear_dropped_fields(data)?;
+    let has_more_move_logs = clear_finished_move_logs(data)?;
+    let has_more_outcomes = outcomes::remove_forgotten(data, &mut state.outcomes_removed_through)?;
+    Ok(has_more_move_logs || has_more_outcomes)
 }
 
 /// Indexes a batch of a collection's new images, and does any other work on its indexes that is due.
@@ -244,6 +269,7 @@ fn maintain_collection(
 
 /// Removes all entries with a key prefix. This can take minutes, so indexing is interleaved with it.
 fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
+    data.announce_removals()?;
     let mut keep_indexing = indexing::interleave_indexing(data, || true);
     data.table.remove_prefix(prefix, || {
         keep_indexing();
@@ -417,13 +443,13 @@ fn needs_layout_checkpoint(collection: &Indexes) -> bool {
         && collection.layout_digests() != *collection.checkpoint_layout.lock()
 }
 
-/// Writes a checkpoint of a collection, unless the node lacks the memory or disk space for it.
+/// Writes a checkpoint of a collection, unless the node lacks the memory or disk space for it. Returns whether it did.
 fn checkpoint_if_room(
     replica: &Replica,
     data: &ReplicaData,
     collection: &Indexes,
     state: &mut MaintenanceState,
-) -> Result<(), StateError> {
+) -> Result<bool, StateError> {
     let disk_bytes = collection.checkpoint_disk_bytes(&data.checkpoint_dir);
     let disk_space = data
         .config
@@ -438,9 +464,10 @@ fn checkpoint_if_room(
         .check_room_for_maintenance(bytes)
         .map_err(|reason| reason.to_string());
     if permit.is_none() || state.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
-        return Ok(());
+        return Ok(false);
     }
-    indexing::write_checkpoint(replica, data, collection)
+    indexing::write_checkpoint(replica, data, collection)?;
+    Ok(true)
 }
 
 /// Removes the data and the checkpoints of dropped collections.
@@ -476,11 +503,11 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     Ok(())
 }
 
-/// Removes a batch of entries from the change logs of finished resharding moves.
+/// Removes a batch of entries from the change logs of finished resharding moves. Returns whether more may be left.
 ///
 /// While images are being moved to another shard group, changes to them are logged under the ID of the move. Move IDs
 /// increase, so the entries of all finished moves form one key range.
-fn clear_finished_move_logs(data: &ReplicaData) -> Result<(), StateError> {
+fn clear_finished_move_logs(data: &ReplicaData) -> Result<bool, StateError> {
     let slots = data.slots();
     let first_unfinished_move_id = slots
         .current_move
@@ -494,5 +521,12 @@ fn clear_finished_move_logs(data: &ReplicaData) -> Result<(), StateError> {
     {
         batch.remove(entry?.0);
     }
-    Ok(data.table.apply(batch)?)
+    if batch.is_empty() {
+        return Ok(false);
+    }
+
+    let is_full = batch.len() == BATCH_SIZE;
+    data.announce_removals()?;
+    data.table.apply(batch)?;
+    Ok(is_full)
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use omma_proto::internal::v1::StoredOutcome;
 
 use crate::group::state_machine::StateError;
+use crate::images::apply::command::decode_outcome;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::keys;
 use crate::images::store::outcomes::{find_by_request, outcomes_between, scope_of};
@@ -37,6 +38,9 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
             batch.remove(keys::request(scope, &outcome.request_id));
         }
     }
+    if expired.iter().any(has_image_ids) {
+        data.require_erasure(&mut batch);
+    }
     if !expired.is_empty() {
         data.write_batch(batch, expired.iter().map(stored_bytes).sum())?;
     }
@@ -47,6 +51,12 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
         .get(BATCH_SIZE - 1)
         .map_or(last_expired_log_index, |last| last.log_index - 1);
     Ok(expired.len() == BATCH_SIZE)
+}
+
+/// Whether an outcome names images. Most hold only a fingerprint and an effect for each image.
+fn has_image_ids(stored: &StoredOutcome) -> bool {
+    let outcome = decode_outcome(&stored.outcome);
+    !outcome.details.is_empty() || !outcome.duplicates.is_empty()
 }
 
 /// Approximate size of an outcome and of the entry under its request ID, which is assumed to be equally large.

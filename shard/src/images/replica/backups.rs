@@ -16,6 +16,8 @@ use crate::store::{MEMTABLE_BYTES, TableView};
 
 /// A snapshot that is not read for this long is dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long an erasure leaves a finished snapshot to a client that has lost the last response.
+const RETRY_TIME: Duration = Duration::from_secs(5);
 /// Maximum number of open snapshots for one replica. Each one prevents the store from reclaiming space.
 pub(in crate::images) const MAX_SNAPSHOTS: usize = 8;
 
@@ -43,6 +45,12 @@ impl Backups {
     /// Drops the snapshots that have not been read for [`IDLE_TIMEOUT`].
     pub(in crate::images) fn drop_idle(&self) {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
+    }
+
+    /// Drops the snapshots whose backups have finished, unless the request for the last page may still be retried.
+    pub(in crate::images) fn drop_finished(&self) {
+        let is_in_use = |open: &OpenSnapshot| !open.is_finished || open.last_used.elapsed() < RETRY_TIME;
+        self.0.lock().retain(|_, open| is_in_use(open));
     }
 
     /// Registers a snapshot, and returns its ID.

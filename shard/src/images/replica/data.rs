@@ -51,6 +51,8 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) cache: CacheNamespace,
     /// Approximate size in bytes of the data removed from the table since its last compaction.
     pub(in crate::images) removed_bytes: AtomicU64,
+    /// The number of calls of [`Self::require_erasure`].
+    pub(in crate::images) removal_count: AtomicU64,
     /// The saved outcomes of requests at or before this log index are past their retry window, and are treated as
     /// deleted.
     pub(in crate::images) last_expired_log_index: AtomicU64,
@@ -113,6 +115,7 @@ impl ReplicaData {
             recent_events: Mutex::new(RecentEvents::new(applied_index)),
             cache: config.record_cache.new_namespace(),
             removed_bytes: AtomicU64::new(removed_bytes),
+            removal_count: AtomicU64::new(0),
             last_expired_log_index: AtomicU64::new(outcomes::initialize(&table)?),
             table,
         };
@@ -134,6 +137,21 @@ impl ReplicaData {
             data.collections.mark_cleaned_up(keys::trailing_u64(&entry?.0)?);
         }
         Ok(data)
+    }
+
+    /// Records in `batch` that it removes users' data, so that the next erasure rewrites the replica's files. The caller
+    /// holds the apply lock.
+    pub(in crate::images) fn require_erasure(&self, batch: &mut Batch) {
+        self.removal_count.fetch_add(1, Ordering::Relaxed);
+        batch.remove(keys::ERASED);
+    }
+
+    /// Like [`Self::require_erasure`], for removals that the caller is about to write without the apply lock.
+    pub(in crate::images) fn announce_removals(&self) -> Result<(), StateError> {
+        let _apply_lock = self.apply_lock.lock();
+        let mut batch = Batch::default();
+        self.require_erasure(&mut batch);
+        Ok(self.table.apply(batch)?)
     }
 
     /// Writes a batch, and adds `removed_bytes` to the count of removed data that triggers compaction. The caller holds

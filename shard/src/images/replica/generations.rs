@@ -59,8 +59,18 @@ pub(in crate::images) fn remove_other_generations(
     group: GroupId,
     current: u64,
 ) -> Result<(), StateError> {
-    let mut others = (current.saturating_sub(MAX_STALE_GENERATIONS)..current).chain([current + 1]);
-    others.try_for_each(|generation| remove_generation(store, group, generation))
+    remove_older_generations(store, group, current)?;
+    remove_generation(store, group, current + 1)
+}
+
+/// Removes the generations before `current`.
+pub(in crate::images) fn remove_older_generations(
+    store: &Store,
+    group: GroupId,
+    current: u64,
+) -> Result<(), StateError> {
+    let mut older = current.saturating_sub(MAX_STALE_GENERATIONS)..current;
+    older.try_for_each(|generation| remove_generation(store, group, generation))
 }
 
 /// Durably removes everything stored for `group`.

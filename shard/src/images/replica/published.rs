@@ -251,6 +251,13 @@ impl ReplicaData {
         Ok(())
     }
 
+    /// Returns a function that tells whether a running read can still see any value that has been removed so far.
+    pub(in crate::images) fn watch_readers_of_removed_values(&self) -> impl Fn() -> bool + use<> {
+        let retired = self.retired.lock();
+        let read_guards: Vec<_> = retired.iter().map(|values| values.read_guard.clone()).collect();
+        move || read_guards.iter().any(|guard| guard.strong_count() > 0)
+    }
+
     /// Removes retired values from the vector indexes once no read can see them.
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();

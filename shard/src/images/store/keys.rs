@@ -66,6 +66,8 @@ pub(in crate::images) const APPLIED_INDEX: &[u8] = b"mapplied";
 pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
 pub(in crate::images) const REMOVED_BYTES: &[u8] = b"mremoved";
+/// Key of an empty marker: the replica's files hold nothing that was removed from it.
+pub(in crate::images) const ERASED: &[u8] = b"merased";
 /// Key of the log index up to which request outcomes have expired.
 pub(in crate::images) const LAST_EXPIRED_LOG_INDEX: &[u8] = b"mforgotten";
 /// Prefix of all [`move_log_entry`] keys.

@@ -1,0 +1,208 @@
+//! Tests that deleted data leaves the disks, by searching the bytes of all data folders and backups.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_integration_tests::client::{by_vector, ids, image_with_content, retrying, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::images::{jpeg, scene};
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, GetImageRequest, NewImage};
+use omma_test_support::files_containing;
+
+use crate::backup::Backups;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const SECRET_ID: &str = "zq7-vexlund/passport.jpg";
+const SECRET_ATTRIBUTE: &str = "home_of_zq7";
+const SECRET_VALUE: &str = "zq7.vexlund@example.org";
+const DIMENSION: usize = 16;
+
+/// Byte strings that occur only in the data of one image.
+struct Traces(Vec<Vec<u8>>);
+
+impl Traces {
+    fn of_text() -> Self {
+        Self([SECRET_ID, SECRET_ATTRIBUTE, SECRET_VALUE].map(Vec::from).into())
+    }
+
+    /// Fails unless `folder` has each of the traces. Otherwise their absence would prove nothing.
+    fn check_present(&self, folder: &Path) -> Result<()> {
+        let missing = self
+            .0
+            .iter()
+            .position(|trace| files_containing(folder, &[trace]).is_empty());
+        ensure!(missing.is_none(), "{} lacks trace {missing:?}", folder.display());
+        Ok(())
+    }
+
+    fn check_absent(&self, folder: &Path) -> Result<()> {
+        let files = files_containing(folder, &self.0);
+        ensure!(files.is_empty(), "traces of the deleted image are in {files:?}");
+        Ok(())
+    }
+}
+
+fn with_secret(mut image: NewImage) -> NewImage {
+    let kind = Some(Kind::StringValue(SECRET_VALUE.to_owned()));
+    image
+        .attributes
+        .insert(SECRET_ATTRIBUTE.to_owned(), AttributeValue { kind });
+    image
+}
+
+/// Stores a few photos in a new collection. Returns the traces of the one with [`SECRET_ID`].
+async fn store_photos(cluster: &Cluster, collection: &str) -> Result<Traces> {
+    let client = cluster.client()?;
+    client.create(collection, None).await?;
+    let photo = |id: &str, seed| Ok::<_, anyhow::Error>(image_with_content(id, jpeg(&scene(seed), 90)?));
+    let photos = vec![photo("a", 1)?, photo("b", 2)?, with_secret(photo(SECRET_ID, 3)?)];
+    client.store(collection, photos, TIMEOUT).await?;
+
+    let request = GetImageRequest {
+        collection: collection.to_owned(),
+        id: SECRET_ID.to_owned(),
+        include_thumbnail: true,
+        ..Default::default()
+    };
+    let image = client.images().get_image(request).await?.into_inner().image;
+    let image = image.context("no image")?;
+    let mut traces = Traces::of_text();
+    traces
+        .0
+        .push(image.thumbnail[image.thumbnail.len() / 2..][..48].to_vec());
+    traces.0.push(image.content_digest.into());
+    Ok(traces)
+}
+
+/// Returns the last bytes of an embedding as the store holds it.
+fn stored_form(embedding: &[f32]) -> Vec<u8> {
+    let value = omma_common::embeddings::Embeddings::from(embedding.to_vec()).to_value();
+    value[value.len() - 16..].to_vec()
+}
+
+async fn wait_until_erased(cluster: &Cluster, folder: &Path, traces: &Traces) -> Result<()> {
+    let check = async |_: &Cluster, _| tokio::task::block_in_place(|| traces.check_absent(folder));
+    cluster.wait_until("the image is erased", TIMEOUT, check).await
+}
+
+fn checkpoints(cluster: &Cluster, node: usize) -> Result<PathBuf> {
+    Ok(cluster.data_folder(node)?.join("state/checkpoints"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erased_image_is_in_no_data_folder_and_no_pruned_backup_even_if_a_node_was_down() -> Result<()> {
+    let options = ClusterOptions {
+        groups: 1,
+        ..ClusterOptions::named("erasure_on_demand")
+    };
+    // With this threshold, the embeddings end up in sealed segments.
+    let cluster = Cluster::start(options.shard_flags(&["--ivf-threshold=1000"])).await?;
+    let client = cluster.client()?;
+    let folder = tempfile::tempdir()?;
+    let cli = Backups::in_folder(folder.path());
+    let location = cli.location("backups")?;
+    let back_up = ["backup", "--all", "--to", &location, "--keep", "1"];
+
+    // One collection has thumbnails, and the other is large enough for checkpoints.
+    let mut traces = store_photos(&cluster, "photos").await?;
+    let rng = &mut generator(seed("erasure"), 0);
+    let embeddings: Vec<_> = (0..2_560).map(|_| unit_vector(rng, DIMENSION)).collect();
+    let mut images: Vec<_> = (0..)
+        .zip(&embeddings)
+        .map(|(i, embedding)| vector_image(&format!("{i}"), embedding.clone()))
+        .collect();
+    images[0] = with_secret(vector_image(SECRET_ID, embeddings[0].clone()));
+    client.create("vectors", Some(DIMENSION as u32)).await?;
+    for batch in images.chunks(256) {
+        client.store("vectors", batch.to_vec(), TIMEOUT).await?;
+    }
+    let stored = client.get("vectors", SECRET_ID).await?.context("no image")?;
+    let stored_embedding = stored.embeddings.values().next().context("no embedding")?;
+    traces.0.push(stored_form(&stored_embedding.values));
+
+    cli.expect_success(&cluster, &back_up).await?;
+    let are_traces_everywhere = async |cluster: &Cluster, _| {
+        for node in 0..3 {
+            Traces::of_text().check_present(&checkpoints(cluster, node)?)?;
+        }
+        Ok(())
+    };
+    cluster
+        .wait_until("there are checkpoints", TIMEOUT, are_traces_everywhere)
+        .await?;
+    traces.check_present(cluster.data_folder(2)?)?;
+    Traces::of_text().check_present(&cli.folder("backups"))?;
+
+    cluster.kill(2)?;
+    retrying("DeleteImages", TIMEOUT, || client.delete("photos", &[SECRET_ID])).await?;
+    // The filter contains the secret too, and goes through the log of the metadata group.
+    let filter = format!("{SECRET_ATTRIBUTE} = '{SECRET_VALUE}'");
+    cli.expect_success(&cluster, &["delete", "-c", "vectors", "--where", &filter])
+        .await?;
+    cli.expect_failure(&cluster, &["erase-deleted"], cluster.shard_address(2)?)
+        .await?;
+    traces.check_absent(cluster.data_folder(0)?)?;
+    traces.check_absent(cluster.data_folder(1)?)?;
+
+    cluster.restart(2)?;
+    wait_until_erased(&cluster, cluster.data_folder(2)?, &traces).await?;
+    let report = cli.expect_success(&cluster, &["erase-deleted"]).await?;
+    ensure!(report["node_count"] == 3, "{report}");
+    cli.expect_success(&cluster, &back_up).await?;
+    traces.check_absent(&cli.folder("backups"))?;
+
+    // Everything else survives a crash, although the logs and journals are gone.
+    cluster.kill_all()?;
+    for node in 0..3 {
+        cluster.restart(node)?;
+    }
+    cluster.wait_converged(TIMEOUT).await?;
+    ensure!(client.count("photos").await? == 2 && client.count("vectors").await? == 2_559);
+    let response = client.search("vectors", by_vector(&embeddings[1]), 1).await?;
+    ensure!(ids(&response) == ["1"], "{response:?}");
+    for node in 0..3 {
+        traces.check_absent(cluster.data_folder(node)?)?;
+    }
+    cli.expect_success(&cluster, &["backup", "verify", &location]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purge_erases_the_collection_but_a_deletion_keeps_it() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("erasure_purge")).await?;
+    let cli = Backups::in_folder(Path::new(""));
+    let folder = cluster.data_folder(0)?;
+    let traces = store_photos(&cluster, "photos").await?;
+
+    cli.expect_success(&cluster, &["collection", "delete", "-c", "photos", "--yes"])
+        .await?;
+    let report = cli.expect_success(&cluster, &["erase-deleted"]).await?;
+    ensure!(report["retained_collections"][0] == "photos", "{report}");
+    traces.check_present(folder)?;
+
+    cli.expect_success(&cluster, &["collection", "purge", "-c", "photos", "--yes"])
+        .await?;
+    wait_until_erased(&cluster, folder, &traces).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_server_erases_deleted_images_and_removed_attributes_on_its_own() -> Result<()> {
+    let options = ClusterOptions::single("erasure_idle").shard_flags(&["--erasure-interval=4"]);
+    let cluster = Cluster::start(options).await?;
+    let cli = Backups::in_folder(Path::new(""));
+    let folder = cluster.data_folder(0)?;
+    let traces = store_photos(&cluster, "photos").await?;
+    // After this, the replica counts as erased, and only a removal makes the node rewrite it.
+    cli.expect_success(&cluster, &["erase-deleted"]).await?;
+    traces.check_present(folder)?;
+
+    let remove = ["update", "-c", "photos", SECRET_ID, "--remove", SECRET_ATTRIBUTE];
+    cli.expect_success(&cluster, &remove).await?;
+    wait_until_erased(&cluster, folder, &Traces(vec![SECRET_VALUE.into()])).await?;
+
+    cluster.client()?.delete("photos", &[SECRET_ID]).await?;
+    wait_until_erased(&cluster, folder, &traces).await
+}
