@@ -359,6 +359,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="OmmaJobFailed"}', value: 1}
 
+  - name: an erasure that takes longer than four hours
+    interval: 1m
+    input_series:
+      - {series: 'omma_erasure_pending_seconds{instance="n1"}', values: 0+60x250}
+      - {series: 'omma_erasure_pending_seconds{instance="n2"}', values: 0+60x200 0x50}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname="OmmaErasureOverdue", alertstate="firing"})
+        eval_time: 245m
+        exp_samples:
+          - {labels: '{alertname="OmmaErasureOverdue", instance="n1"}', value: 1}
+
   - name: one scrape per minute is enough for rates
     interval: 1m
     input_series:

@@ -330,6 +330,15 @@ groups:
           description: The job keeps retrying, and fails after --job-progress-deadline.
           runbook_url: docs/operations/runbooks.md#ommajobstuck
 
+      - alert: OmmaErasureOverdue
+        expr: omma_erasure_pending_seconds > 4 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has been erasing deleted data for {{ $value | humanizeDuration }}"
+          description: Deleted images may stay on this node's disk for more than 24 hours.
+          runbook_url: docs/operations/runbooks.md#ommaerasureoverdue
+
       - alert: OmmaConfigReloadFailed
         expr: omma_config_reload_failed_since_seconds > 0
         for: 1m

@@ -20,8 +20,8 @@ use omma_integration_tests::{admin, note};
 use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{
-    Consistency, CreateCollectionRequest, Field, FindDuplicatesRequest, ListJobsRequest, PauseJobRequest, Query,
-    ResumeJobRequest, SearchRequest,
+    Consistency, CreateCollectionRequest, EraseDeletedDataRequest, Field, FindDuplicatesRequest, ListJobsRequest,
+    PauseJobRequest, Query, ResumeJobRequest, SearchRequest,
 };
 use omma_shard::store::Store;
 use rand::rngs::StdRng;
@@ -387,6 +387,14 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
             &["omma_config_reload_failed_since_seconds"],
             async || Ok(()),
         )
+        .await?;
+
+    let erase = async || {
+        let request = EraseDeletedDataRequest::default();
+        Ok(client.cluster().erase_deleted_data(request).await.map(drop)?)
+    };
+    watcher
+        .until_seen("an erasure", &["omma_erasure_pending_seconds"], erase)
         .await?;
 
     let documented = documented_names()?;

@@ -97,8 +97,10 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
         (Type::Enum, _) if is_list => Some(with_adapter(&format!("EnumNames::<{field_type}>"))),
         (Type::Enum, _) => Some(with_adapter(&format!("EnumName::<{field_type}>"))),
         (Type::Bytes, _) => Some(with_adapter(if name.ends_with("digest") { "Hex" } else { "Base64" })),
-        // IDs become strings, because many JSON parsers round large numbers. Job IDs are sequential, and stay small.
-        (Type::Uint64, _) if name.ends_with("_id") && !matches!(name, "job_id" | "erasure_id") => Some(with_adapter("Decimal")),
+        // IDs become strings, because many JSON parsers round large numbers. IDs of jobs and erasures stay small.
+        (Type::Uint64, _) if name.ends_with("_id") && !matches!(name, "job_id" | "erasure_id") => {
+            Some(with_adapter("Decimal"))
+        }
         (_, "Timestamp") => Some(with_adapter("Time")),
         (_, "Duration") => Some(with_adapter("Seconds")),
         // A gRPC status becomes a JSON error object.
