@@ -151,8 +151,7 @@ impl Omma {
         self.call("DeleteMatchingImages", request, send).await
     }
 
-    /// Deletes all images that match `filter`, and waits for the job to finish. Returns the number of deleted images,
-    /// which can be too low if a shard node failed during the job.
+    /// Deletes all images that match `filter`, and waits for the job to finish. Returns the number of deleted images.
     ///
     /// # Errors
     /// Fails if the job cannot be started, is cancelled (code `Cancelled`), or fails (code `Aborted`).

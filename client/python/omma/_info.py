@@ -242,7 +242,7 @@ class Job:
     when skipped images are uploaded again, or when a background field has new images to process.
     """
     done_count: int
-    """Number of processed images. May be too low after a failover."""
+    """Number of changed or deleted images. For duplicate detection, the approximate number of examined images."""
     remaining_count: int
     """Approximate number of images left to process."""
     skipped_count: int

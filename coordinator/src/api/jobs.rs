@@ -10,7 +10,7 @@ use omma_common::session::Session;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    GroupImage, IdempotencyKey, JobEntry, JobProgress, ListGroupRequest, MetadataRejection, SetJobState, SkippedBy,
+    GroupImage, IdempotencyKey, JobEntry, ListGroupRequest, MetadataRejection, SetJobState, SkippedBy,
 };
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
@@ -77,7 +77,7 @@ pub(super) async fn list_skipped(
         Some(Work::Backfill(field)) => field,
         // A duplicate detection job stores its results in this built-in field.
         Some(Work::FindDuplicates(_)) => DUPLICATE_MATCHES,
-        Some(Work::UpdateMatching(_)) if job.parts.iter().any(|part| part.skipped_count > 0) => {
+        Some(Work::UpdateMatching(_)) if skipped_count(job) > 0 => {
             let advice = "list the images that match its filter and lack the new values";
             return Err(ApiError::invalid_field(
                 "job_id",
@@ -220,10 +220,13 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
         session.record_write(part.group_id, part.applied_index);
     }
 
-    let sum = |count: fn(&JobProgress) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
     let is_running = job.state() == JobState::Running;
     let active_parts = job.parts.iter().filter(|part| is_running && !part.finished);
-    let remaining_count = sum(|part| part.remaining_count);
+    let remaining_count = job
+        .parts
+        .iter()
+        .map(|part| part.remaining_count)
+        .fold(0, u64::saturating_add);
     let images_per_second = active_parts.fold(0.0, |sum, part| sum + part.images_per_second);
     // The remaining work is unknown until all groups have reported.
     let all_groups_reported = job.parts.iter().all(|part| part.group_id != UNREPORTED_GROUP);
@@ -249,7 +252,7 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
         state: job.state,
         done_count: job.done_count,
         remaining_count,
-        skipped_count: sum(|part| part.skipped_count),
+        skipped_count: skipped_count(job),
         images_per_second,
         time_left: time_left.and_then(|time_left| time_left.try_into().ok()),
         create_time: job.create_time,
@@ -258,6 +261,13 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
         session_token: Some(session.to_token()),
         blocking_job_id: job.blocking_job_id,
     }
+}
+
+/// Returns the number of images that a job has skipped. Updates keep it in their counts, and other jobs in their parts.
+fn skipped_count(job: &JobEntry) -> u64 {
+    let in_parts = job.parts.iter().map(|part| part.skipped_count);
+    let in_counts = job.counts.iter().map(|count| count.skipped_count);
+    in_parts.chain(in_counts).fold(0, u64::saturating_add)
 }
 
 /// Returns the error that keeps a job from making progress, if there is one.
@@ -286,6 +296,8 @@ fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use omma_proto::internal::v1::JobProgress;
+
     use super::*;
 
     #[test]

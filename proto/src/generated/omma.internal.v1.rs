@@ -803,6 +803,9 @@ pub struct JobEntry {
     /// While the job is queued: the job at the head of its queue. Otherwise 0.
     #[prost(uint64, tag = "22")]
     pub blocking_job_id: u64,
+    /// The latest known count of each shard group. done_count includes them.
+    #[prost(message, repeated, tag = "23")]
+    pub counts: ::prost::alloc::vec::Vec<JobCount>,
     #[prost(oneof = "job_entry::Work", tags = "5, 6, 12, 13")]
     pub work: ::core::option::Option<job_entry::Work>,
 }
@@ -831,6 +834,31 @@ impl ::prost::Name for JobEntry {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.JobEntry".into()
+    }
+}
+/// The images that a job has processed in one shard group. The counts only grow, so the greater of two copies is the
+/// newer one, and a copy may be lost or repeated on its way to the metadata group.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobCount {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    #[prost(uint32, tag = "2")]
+    pub group_id: u32,
+    /// The images that the job has changed or deleted.
+    #[prost(uint64, tag = "3")]
+    pub done_count: u64,
+    /// The images that an update has left unchanged, because their attributes would have exceeded a limit.
+    #[prost(uint64, tag = "4")]
+    pub skipped_count: u64,
+}
+impl ::prost::Name for JobCount {
+    const NAME: &'static str = "JobCount";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JobCount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JobCount".into()
     }
 }
 /// A job's latest progress report for a set of slots.
@@ -1600,12 +1628,15 @@ impl ::prost::Name for FailJob {
 pub struct ReportJob {
     #[prost(uint64, tag = "1")]
     pub job_id: u64,
-    /// If absent, the command only checks whether a step may begin, and is rejected with JOB_ENDED if not.
+    /// Without a part and counts, the command only checks whether a step may begin, and is rejected with JOB_ENDED if not.
     #[prost(message, optional, tag = "2")]
     pub part: ::core::option::Option<JobProgress>,
-    /// The number of images that the step processed.
+    /// The number of images processed since the previous report that are not in counts.
     #[prost(uint64, tag = "3")]
     pub done_count: u64,
+    /// See StoredJobs.counts.
+    #[prost(message, repeated, tag = "4")]
+    pub counts: ::prost::alloc::vec::Vec<JobCount>,
 }
 impl ::prost::Name for ReportJob {
     const NAME: &'static str = "ReportJob";
@@ -2295,6 +2326,10 @@ pub struct StoredRecord {
     /// See omma.v1.Image.external_version.
     #[prost(uint64, optional, tag = "4")]
     pub external_version: ::core::option::Option<u64>,
+    /// The updates and deletions by filter up to this job ID leave the image alone: either they have already processed it,
+    /// or they were accepted before it was written.
+    #[prost(uint64, tag = "8")]
+    pub last_job_id: u64,
 }
 impl ::prost::Name for StoredRecord {
     const NAME: &'static str = "StoredRecord";
@@ -2366,6 +2401,9 @@ pub struct StoredCollection {
     /// Size of its tombstones, with their keys.
     #[prost(uint64, tag = "12")]
     pub tombstone_bytes: u64,
+    /// Absent until the first job writes to the collection.
+    #[prost(message, optional, tag = "20")]
+    pub jobs: ::core::option::Option<StoredJobs>,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -2375,6 +2413,26 @@ impl ::prost::Name for StoredCollection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.StoredCollection".into()
+    }
+}
+/// What a group knows about the jobs of a collection.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredJobs {
+    /// The newest update or deletion by filter. No StoredRecord.last_job_id is greater.
+    #[prost(uint64, tag = "1")]
+    pub last_job_id: u64,
+    /// The counts of this group, and of the groups from which it has received slots.
+    #[prost(message, repeated, tag = "2")]
+    pub counts: ::prost::alloc::vec::Vec<JobCount>,
+}
+impl ::prost::Name for StoredJobs {
+    const NAME: &'static str = "StoredJobs";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StoredJobs".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StoredJobs".into()
     }
 }
 /// A version of a collection's fields, including the built-in ones.
@@ -3134,6 +3192,10 @@ pub struct ImageCommand {
     /// The namespace in which request_id is unique. See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
+    /// For a client's write: the proposer has applied the updates and deletions by filter up to this job ID to its images.
+    /// The command is rejected with STALE_SCHEMA if the group knows a later job.
+    #[prost(uint64, optional, tag = "101")]
+    pub last_job_id: ::core::option::Option<u64>,
     #[prost(
         oneof = "image_command::Command",
         tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20"
@@ -3211,6 +3273,10 @@ pub struct UpsertRecords {
     /// The limits that an image's attributes must meet after a partial update (UpsertRecord.update).
     #[prost(message, optional, tag = "8")]
     pub limits: ::core::option::Option<AttributeLimits>,
+    /// If set, the records apply an update or deletion by filter, once to each image: see StoredRecord.last_job_id. A
+    /// record without an update deletes its image. Without records, the command only informs the group of the job.
+    #[prost(message, optional, tag = "12")]
+    pub job: ::core::option::Option<JobWrite>,
 }
 impl ::prost::Name for UpsertRecords {
     const NAME: &'static str = "UpsertRecords";
@@ -3220,6 +3286,28 @@ impl ::prost::Name for UpsertRecords {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.UpsertRecords".into()
+    }
+}
+/// Attributes a command to a job, so that the images that it changes are counted in StoredJobs.counts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobWrite {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// The ID of this group.
+    #[prost(uint32, tag = "2")]
+    pub group_id: u32,
+    /// The jobs whose counts the group no longer needs.
+    #[prost(uint64, repeated, tag = "3")]
+    pub forgotten_job_ids: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for JobWrite {
+    const NAME: &'static str = "JobWrite";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JobWrite".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JobWrite".into()
     }
 }
 /// A write of one image.
@@ -3277,6 +3365,15 @@ pub struct UpsertRecord {
     /// With UPSERT_MODE_RESTORE: the record is a Tombstone, and has only id, external_version and create_micros.
     #[prost(bool, tag = "17")]
     pub is_tombstone: bool,
+    /// In a slot move: see StoredRecord.last_job_id. If absent, a new document gets StoredJobs.last_job_id.
+    #[prost(uint64, optional, tag = "24")]
+    pub last_job_id: ::core::option::Option<u64>,
+    /// A job that is not running is going to delete the image, so the record has no effect.
+    #[prost(bool, tag = "25")]
+    pub awaits_deletion: bool,
+    /// With UpsertRecords.job: if the image has this etag before the record, RecordDetails.etag is its etag afterward.
+    #[prost(string, tag = "26")]
+    pub tracked_etag: ::prost::alloc::string::String,
 }
 impl ::prost::Name for UpsertRecord {
     const NAME: &'static str = "UpsertRecord";
@@ -3299,6 +3396,8 @@ pub struct SetFields {
     /// At most 4096: see UpsertRecords.records.
     #[prost(message, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<ComputedValue>,
+    #[prost(message, optional, tag = "4")]
+    pub job: ::core::option::Option<JobWrite>,
 }
 impl ::prost::Name for SetFields {
     const NAME: &'static str = "SetFields";
@@ -3343,8 +3442,8 @@ impl ::prost::Name for ComputedValue {
 pub struct DeleteRecords {
     #[prost(string, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For a delete by filter: for each ID, a digest of the versions of the image's values when it matched the filter. An
-    /// image that has changed since then is not deleted.
+    /// For expired images: for each ID, a digest of the versions of the image's values when it was found. An image that
+    /// has changed since then is not deleted.
     #[prost(fixed64, repeated, tag = "2")]
     pub versions: ::prost::alloc::vec::Vec<u64>,
     /// The etags that some of the images must still have, by ID.
@@ -3480,6 +3579,9 @@ pub struct ImportRecords {
     pub records: ::prost::alloc::vec::Vec<UpsertRecord>,
     #[prost(message, repeated, tag = "8")]
     pub outcomes: ::prost::alloc::vec::Vec<StoredOutcome>,
+    /// Only in the first batch of a pass.
+    #[prost(message, repeated, tag = "12")]
+    pub jobs: ::prost::alloc::vec::Vec<ImportedJobs>,
 }
 impl ::prost::Name for ImportRecords {
     const NAME: &'static str = "ImportRecords";
@@ -3489,6 +3591,26 @@ impl ::prost::Name for ImportRecords {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.ImportRecords".into()
+    }
+}
+/// What the source group of a slot move knows about the jobs of one collection. The target merges it with its own state.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportedJobs {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "2")]
+    pub schema: ::core::option::Option<StoredSchema>,
+    #[prost(message, optional, tag = "3")]
+    pub jobs: ::core::option::Option<StoredJobs>,
+}
+impl ::prost::Name for ImportedJobs {
+    const NAME: &'static str = "ImportedJobs";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ImportedJobs".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ImportedJobs".into()
     }
 }
 /// Deletes images and tombstones whose slots have moved to another group. IDs in other slots are ignored.
@@ -3590,6 +3712,9 @@ pub struct RecordDetails {
     /// See omma.v1.WriteResult.warnings.
     #[prost(string, repeated, tag = "3")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See UpsertRecord.tracked_etag.
+    #[prost(string, tag = "8")]
+    pub etag: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RecordDetails {
     const NAME: &'static str = "RecordDetails";
@@ -3705,6 +3830,8 @@ pub enum RecordProblem {
     TooManyAttributes = 4,
     TooManyBytes = 5,
     TooManyListValues = 6,
+    /// See UpsertRecord.awaits_deletion.
+    AwaitsDeletion = 12,
 }
 impl RecordProblem {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3720,6 +3847,7 @@ impl RecordProblem {
             Self::TooManyAttributes => "RECORD_PROBLEM_TOO_MANY_ATTRIBUTES",
             Self::TooManyBytes => "RECORD_PROBLEM_TOO_MANY_BYTES",
             Self::TooManyListValues => "RECORD_PROBLEM_TOO_MANY_LIST_VALUES",
+            Self::AwaitsDeletion => "RECORD_PROBLEM_AWAITS_DELETION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3732,6 +3860,7 @@ impl RecordProblem {
             "RECORD_PROBLEM_TOO_MANY_ATTRIBUTES" => Some(Self::TooManyAttributes),
             "RECORD_PROBLEM_TOO_MANY_BYTES" => Some(Self::TooManyBytes),
             "RECORD_PROBLEM_TOO_MANY_LIST_VALUES" => Some(Self::TooManyListValues),
+            "RECORD_PROBLEM_AWAITS_DELETION" => Some(Self::AwaitsDeletion),
             _ => None,
         }
     }
@@ -3750,7 +3879,7 @@ pub enum ImageRejection {
     SlotsMoved = 5,
     /// The step or batch is not the next one of the move.
     OutOfOrder = 6,
-    /// The collection has a field or a subscription that the proposer did not know.
+    /// The collection has a field, a subscription or a job that the proposer did not know.
     StaleSchema = 7,
     /// See UpsertRecord.expected_versions.
     VersionConflict = 8,
@@ -8644,6 +8773,9 @@ pub struct AnnounceSchemaRequest {
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub subscription_id: u64,
+    /// An alternative to subscription_id: an update or deletion by filter.
+    #[prost(uint64, tag = "3")]
+    pub job_id: u64,
 }
 impl ::prost::Name for AnnounceSchemaRequest {
     const NAME: &'static str = "AnnounceSchemaRequest";
@@ -8920,6 +9052,9 @@ pub struct GroupRequestHeader {
     /// for which the coordinator extends the request's filters.
     #[prost(string, tag = "17")]
     pub namespace_prefix: ::prost::alloc::string::String,
+    /// See ImageCommand.last_job_id. The group's leader sets it, not the sender.
+    #[prost(uint64, optional, tag = "24")]
+    pub last_job_id: ::core::option::Option<u64>,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";
@@ -10889,8 +11024,8 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "ReadWeights"));
             self.inner.unary(req, path, codec).await
         }
-        /// Informs the group of a new field or subscription. From then on, the group rejects upserts that were prepared with
-        /// an older schema, or were not matched against the subscription.
+        /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
+        /// with an older schema, were not matched against the subscription, or were not ordered after the job.
         pub async fn announce_schema(
             &mut self,
             request: impl tonic::IntoRequest<super::AnnounceSchemaRequest>,
@@ -11185,8 +11320,8 @@ pub mod shard_service_server {
             tonic::Response<super::ReadWeightsResponse>,
             tonic::Status,
         >;
-        /// Informs the group of a new field or subscription. From then on, the group rejects upserts that were prepared with
-        /// an older schema, or were not matched against the subscription.
+        /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
+        /// with an older schema, were not matched against the subscription, or were not ordered after the job.
         async fn announce_schema(
             &self,
             request: tonic::Request<super::AnnounceSchemaRequest>,

@@ -9067,7 +9067,8 @@ pub struct Job {
     #[prost(enumeration = "JobState", tag = "5")]
     #[serde(with = "crate::json::EnumName::<JobState>")]
     pub state: i32,
-    /// The number of processed images. It may be too low after a failover.
+    /// The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+    /// that it has examined.
     #[prost(uint64, tag = "6")]
     pub done_count: u64,
     /// The approximate number of images that remain to be processed.
@@ -9528,7 +9529,8 @@ pub mod job_service_client {
     /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
     /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
     ///
-    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
+    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
+    /// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -9681,6 +9683,7 @@ pub mod job_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+        /// A paused update still applies to an image before a write by ID changes that image.
         /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
         pub async fn pause_job(
             &mut self,
@@ -9795,6 +9798,7 @@ pub mod job_service_server {
             tonic::Status,
         >;
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+        /// A paused update still applies to an image before a write by ID changes that image.
         /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
         async fn pause_job(
             &self,
@@ -9824,7 +9828,8 @@ pub mod job_service_server {
     /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
     /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
     ///
-    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
+    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
+    /// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -10582,8 +10587,7 @@ impl ::prost::Name for UpdateAttributesResponse {
 pub struct UpdateMatchingImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-    /// written before the job has ended may or may not be updated.
+    /// Required, unless all_images is set. Writes after the job was accepted do not change which images it selects.
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<Filter>,
     /// See AttributeUpdate.set and AttributeUpdate.remove.
@@ -11375,7 +11379,7 @@ pub mod image_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
-        /// The job is queued behind the collection's earlier updates and deletions by filter.
+        /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         pub async fn update_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateMatchingImagesRequest>,
@@ -11527,7 +11531,7 @@ pub mod image_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-        /// The job is queued behind the collection's earlier updates and deletions by filter.
+        /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         pub async fn delete_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteMatchingImagesRequest>,
@@ -11606,7 +11610,7 @@ pub mod image_service_server {
             tonic::Status,
         >;
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
-        /// The job is queued behind the collection's earlier updates and deletions by filter.
+        /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         async fn update_matching_images(
             &self,
             request: tonic::Request<super::UpdateMatchingImagesRequest>,
@@ -11656,7 +11660,7 @@ pub mod image_service_server {
             tonic::Status,
         >;
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-        /// The job is queued behind the collection's earlier updates and deletions by filter.
+        /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         async fn delete_matching_images(
             &self,
             request: tonic::Request<super::DeleteMatchingImagesRequest>,

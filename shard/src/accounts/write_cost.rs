@@ -31,9 +31,15 @@ pub(crate) fn estimate(
     command_bytes: usize,
     (attribute_bytes, image_bytes): (usize, usize),
 ) -> usize {
+    let is_from_job = matches!(command, Some(Command::Upsert(upsert)) if upsert.job.is_some());
     let record_cost = |record: &UpsertRecord| {
-        let rewritten_bytes = if record.update.is_some() { attribute_bytes } else { 0 };
-        IMAGE_COST + EVENT_COST * record.matches.len() + rewritten_bytes / KIB
+        let stored_bytes = match record.update {
+            Some(_) => attribute_bytes,
+            // The record deletes its image.
+            None if is_from_job => image_bytes,
+            None => 0,
+        };
+        IMAGE_COST + EVENT_COST * record.matches.len() + stored_bytes / KIB
     };
     let store_cost = match command {
         Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),

@@ -8,6 +8,7 @@ use omma_proto::v1::WriteEffect;
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::GroupError;
+use crate::jobs;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::build_command;
 
@@ -38,6 +39,7 @@ impl ShardApi {
             delete.schema = Some(stored::from_header(&header));
         }
 
+        let header = jobs::order_deletion(&self.node, &replica, header, &delete, deadline).await?;
         let command = build_command(&header, &request.request_id, Command::Delete(delete));
         let (outcome, applied_index) = replica.propose_command(command, deadline).await?;
         let stale_count = outcome.effects().filter(|effect| *effect == WriteEffect::Stale).count();

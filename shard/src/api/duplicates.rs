@@ -24,6 +24,7 @@ use crate::features::duplicates::{DedupImage, DuplicateFinder, changes, kept_cop
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::inference::count_rejection;
+use crate::jobs;
 use crate::runtime::blocking;
 
 impl ShardApi {
@@ -116,6 +117,7 @@ impl ShardApi {
             .check_room_for_log()
             .map_err(GroupError::from)?;
 
+        let header = jobs::order_duplicate_changes(&self.node, &replica, header, &request.changes, deadline).await?;
         let applied_index = changes::apply_changes(
             &self.node,
             &replica,

@@ -200,7 +200,7 @@ shard_service! {
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
     read_weights(ReadWeightsRequest) -> ReadWeightsResponse = read_weights;
-    announce_schema(AnnounceSchemaRequest) -> AnnounceSchemaResponse = announce_subscription;
+    announce_schema(AnnounceSchemaRequest) -> AnnounceSchemaResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
     poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
@@ -208,6 +208,17 @@ shard_service! {
 }
 
 impl ShardApi {
+    /// Tells a shard group about a new job or subscription, which all later writes must take into account.
+    async fn announce(&self, request: AnnounceSchemaRequest, deadline: Deadline) -> ApiResult<AnnounceSchemaResponse> {
+        if request.job_id == 0 {
+            return self.announce_subscription(request, deadline).await;
+        }
+
+        let (replica, _) = self.local_replica_for_any_collection(request.header)?;
+        crate::jobs::announce(&self.node, &replica, request.job_id, deadline).await?;
+        Ok(AnnounceSchemaResponse {})
+    }
+
     /// Returns the status of this node, or only the statistics of one collection if the request names one.
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();

@@ -12,6 +12,7 @@ use prost::Message;
 
 use super::shard_api::{ApiResult, ShardApi};
 use super::write_result;
+use crate::jobs;
 use crate::replicas::propose::build_upsert;
 use crate::upsert::Upsert;
 
@@ -63,11 +64,12 @@ impl ShardApi {
     pub(super) async fn update(
         &self,
         request: UpsertImagesRequest,
-        records: Vec<UpsertRecord>,
+        mut records: Vec<UpsertRecord>,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
         let (replica, header) = self.local_replica(request.header)?;
         self.node.admission.check_disk_and_memory(&replica)?;
+        let header = jobs::order_write(&self.node, &replica, header, &mut records, deadline).await?;
 
         let replay_records: Vec<_> = records.iter().map(replay_record).collect();
         let command = UpsertRecords {

@@ -20,6 +20,7 @@ use crate::features::on_write::RecordBuilder;
 use crate::group::state_machine::StateError;
 use crate::images::command::MAX_RECORDS_PER_COMMAND;
 use crate::images::schema_of;
+use crate::jobs;
 use crate::replicas::propose::{build_upsert, rejection_error};
 use crate::upsert::Upsert;
 
@@ -111,6 +112,7 @@ impl ShardApi {
         let (outcome, applied_index) = if records.is_empty() {
             (ImageOutcome::default(), replica.raft.status().applied_index)
         } else {
+            let header = jobs::order_write(&self.node, &replica, header.clone(), &mut records, deadline).await?;
             let command = UpsertRecords {
                 is_partial,
                 ..build_upsert(&header, records)

@@ -67,6 +67,10 @@ fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
         RecordProblem::ConditionNotMet => {
             ApiError::new(Reason::ConditionNotMet, "the image does not satisfy the condition")
         }
+        RecordProblem::AwaitsDeletion => ApiError::new(
+            Reason::ImageNotFound,
+            "an unfinished deletion by filter is going to delete the image: cancel that job to keep the image",
+        ),
         RecordProblem::HasContent => ApiError::new(
             Reason::ImageHasContent,
             "the image was stored with an image file, and would lose its thumbnail and all other derived values: \

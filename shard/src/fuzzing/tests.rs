@@ -295,6 +295,7 @@ fn sample_record() -> internal::StoredRecord {
         content_digest: vec![1; 32].into(),
         create_micros: 1_700_000_000_000_000,
         external_version: None,
+        last_job_id: 3,
     }
 }
 

@@ -12,6 +12,7 @@ mod filters;
 mod graphs;
 mod int8;
 mod ivf;
+mod jobs;
 mod lists;
 mod retries;
 mod simulation;

@@ -12,14 +12,16 @@
 //! Duplicate detection first finds the copies of each image, and then clusters them in its *grouping* stage.
 
 mod backfill;
-mod delete;
+mod by_filter;
+mod counts;
 mod duplicates;
+mod filter_job;
+mod later_writes;
 mod leaderless;
 mod permits;
 mod progress;
 mod report;
 mod stall;
-mod update;
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -29,25 +31,25 @@ use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::Permits;
-use omma_common::filter;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobProgress, MatchingUpdate, SetFields};
+use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobProgress, JobWrite, SetFields};
 use omma_proto::v1::{JobState, WriteEffect};
-use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Code;
 
 use self::duplicates::Grouping;
+pub(crate) use self::later_writes::{announce, order_deletion, order_duplicate_changes, order_write};
 use self::permits::StepPermits;
 use self::report::Reporter;
 use self::stall::{StallTracker, StepError};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
-use crate::metadata::jobs::GROUPING_STAGE;
+use crate::metadata::feature_level::is_upgraded;
+use crate::metadata::jobs::{GROUPING_STAGE, finds_duplicates};
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::runtime::blocking;
@@ -77,6 +79,8 @@ struct JobStep<'a> {
     progress: &'a mut JobProgress,
     /// The number of images that the step has processed, even if it fails afterward.
     done_count: u64,
+    /// Makes the group count the values that the step stores. If it is `None`, `done_count` is reported instead.
+    job_write: Option<JobWrite>,
     /// Whether the step has made progress that `done_count` does not show.
     made_progress: bool,
     /// The ID of the collection's tenant, which serves as the client ID for fair queuing.
@@ -89,7 +93,7 @@ struct JobStep<'a> {
 
 /// Runs the jobs of the groups that this node leads. Never returns.
 pub(crate) async fn run_jobs(node: &Node) {
-    tokio::join!(start_workers(node), leaderless::watch(node));
+    tokio::join!(start_workers(node), leaderless::watch(node), counts::watch(node));
 }
 
 /// Keeps one worker running for each job in each group that this node leads.
@@ -166,6 +170,9 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
 
         let started_at = Instant::now();
         let collection_before = replica.state.collection(uid);
+        let metadata = node.cluster.metadata.current();
+        // Duplicate detection counts the images that it examines, most of which it does not write.
+        let is_counted_by_group = is_upgraded(&metadata) && !finds_duplicates(&job);
         let mut step = JobStep {
             node,
             permits,
@@ -175,6 +182,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             slots: slot_set(&slots),
             progress: &mut progress,
             done_count: 0,
+            job_write: is_counted_by_group.then(|| counts::job_write(&metadata, &replica, uid, job_id)),
             made_progress: false,
             tenant,
             permit,
@@ -185,6 +193,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let done_count = step.done_count;
         let made_progress = step.made_progress || done_count > 0;
         drop(step);
+        let counts = counts::stored_counts(&replica, &job);
         drop(replica);
         progress::update_throughput(&mut progress, done_count, requested_at.elapsed());
 
@@ -202,7 +211,8 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
                 Ok(delay_after_step(&job, &progress, made_progress, step_time))
             }
         };
-        reporter.record_step(&job, &mut progress, done_count).await;
+        let uncounted = if is_counted_by_group { 0 } else { done_count };
+        reporter.record_step(&job, &mut progress, counts, uncounted).await;
         if let Err(failure) = &delay_or_failure {
             report::fail(node, &job, failure.clone()).await;
         }
@@ -254,19 +264,10 @@ fn delay_after_step(job: &JobEntry, progress: &JobProgress, made_progress: bool,
 
 impl JobStep<'_> {
     async fn run(&mut self, job: &JobEntry) -> Result<(), StepError> {
-        let unreadable_filter_error = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
-            Some(Work::DeleteMatching(filter)) => {
+            Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) => {
                 let _lock = self.begin_filter_step(job).await?;
-                Ok(self
-                    .delete(&filter::decode(filter).ok_or_else(unreadable_filter_error)?)
-                    .await?)
-            }
-            Some(Work::UpdateMatching(update)) => {
-                let _lock = self.begin_filter_step(job).await?;
-                Ok(self
-                    .update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable_filter_error())?)
-                    .await?)
+                Ok(self.apply_by_filter(job).await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
             Some(Work::FindDuplicates(_)) if job.work == GROUPING_STAGE => self.form_groups(job.id).await,
@@ -321,6 +322,7 @@ impl JobStep<'_> {
             schema: Some(stored::from_header(header)),
             field_id,
             values,
+            job: self.job_write.clone(),
         });
         let (outcome, index) = self
             .replica

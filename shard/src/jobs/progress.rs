@@ -10,7 +10,9 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, JobProgress, Metadata, SlotRange};
 
-use crate::metadata::jobs::{GROUPING_STAGE, is_runnable};
+use crate::images::DocId;
+use crate::metadata::feature_level::is_upgraded;
+use crate::metadata::jobs::{GROUPING_STAGE, has_filter, is_runnable};
 
 /// The interval between the reports of a stalled job, in seconds.
 const STALL_REPORT_SECONDS: f64 = 15.0;
@@ -36,13 +38,27 @@ fn reports_overlapping<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl It
 /// Normally, a group has work until all its slots are finished. A backfill continues until the whole job ends, because
 /// new images may lack the field. The last stage of duplicate detection ([`GROUPING_STAGE`]) clusters the images of the
 /// whole collection, so only one shard group runs it: the owner of slot 0.
+///
+/// Updates and deletions by filter wait during a rolling upgrade, because older replicas cannot apply their commands.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
+    if has_filter(job) && !is_upgraded(metadata) {
+        return false;
+    }
     if job.work == GROUPING_STAGE {
         return is_runnable(job) && group_slots(metadata, group).iter().any(|range| range.first == 0);
     }
     let is_backfill = matches!(job.work, Some(Work::Backfill(_)));
     is_runnable(job)
         && reports_overlapping(job, group_slots(metadata, group)).any(|progress| is_backfill || !progress.finished)
+}
+
+/// Returns whether the reported progress of an update or deletion by filter has passed the document `doc` of `group`.
+pub(super) fn has_passed(parts: &[JobProgress], group: GroupId, slot: u16, doc: DocId) -> bool {
+    let has_slot = |range: &SlotRange| (range.first..=range.last).contains(&u32::from(slot));
+    parts
+        .iter()
+        .find(|part| part.slots.iter().any(has_slot))
+        .is_some_and(|part| part.finished || (part.group_id == group && doc <= part.cursor))
 }
 
 /// Returns the progress from which a new leader resumes. The cursor is a document ID, which is only meaningful
@@ -122,6 +138,17 @@ mod tests {
         assert_eq!(resumed(0, 19, 1), (50, true));
         assert_eq!(resumed(0, 20, 1), (0, false));
         assert_eq!(resumed(0, 4, 3), (0, false));
+    }
+
+    #[test]
+    fn a_job_has_passed_finished_slots_and_the_documents_up_to_the_groups_own_cursor() {
+        let unfinished = JobProgress {
+            finished: false,
+            ..progress(10, 19, 1, 50)
+        };
+        let parts = [progress(0, 9, 1, 50), unfinished];
+        assert!(has_passed(&parts, 2, 9, 99) && has_passed(&parts, 1, 10, 50));
+        assert!(!has_passed(&parts, 1, 10, 51) && !has_passed(&parts, 2, 10, 50));
     }
 
     #[test]

@@ -9,11 +9,12 @@ use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, FailJob, JobEntry, JobProgress, MetadataCommand, ProposeMetadataRequest, ReportJob,
+    CompleteDuplicates, FailJob, JobCount, JobEntry, JobProgress, MetadataCommand, ProposeMetadataRequest, ReportJob,
 };
 
 use super::{PROPOSAL_TIMEOUT, progress};
 use crate::cluster::peers;
+use crate::images::job_counts;
 use crate::node::Node;
 
 /// The minimum interval between reports that change only counters. Each report makes every node store the whole
@@ -28,8 +29,10 @@ const CURSOR_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) struct Reporter<'a> {
     node: &'a Node,
     job_id: u64,
-    /// The number of images processed since the last report.
+    /// The number of images processed since the last report that are not in `counts`.
     done_count: u64,
+    /// The group's replicated counts after the latest step.
+    counts: Vec<JobCount>,
     reported_at: Option<Instant>,
 }
 
@@ -39,17 +42,27 @@ impl<'a> Reporter<'a> {
             node,
             job_id,
             done_count: 0,
+            counts: Vec::new(),
             reported_at: None,
         }
     }
 
-    /// Records that a step has processed `done_count` images, and sends a report if one is due.
-    pub(super) async fn record_step(&mut self, job: &JobEntry, progress: &mut JobProgress, done_count: u64) {
+    /// Records a step, and sends a report if one is due. `counts` are the group's replicated counts after the step, and
+    /// `done_count` is the number of images that the step has processed without counting them there.
+    pub(super) async fn record_step(
+        &mut self,
+        job: &JobEntry,
+        progress: &mut JobProgress,
+        counts: Vec<JobCount>,
+        done_count: u64,
+    ) {
         self.done_count += done_count;
+        self.counts = counts;
+        let has_new_counts = self.done_count > 0 || !job_counts::includes(&job.counts, &self.counts);
         let is_due = |interval| self.reported_at.is_none_or(|time| time.elapsed() >= interval);
         // Look for an earlier report with the same status, which may differ from `progress` in its counters and cursor.
         let should_report = match progress::equivalent_report(job, progress) {
-            Some(previous) if self.done_count > 0 || previous.remaining_count != progress.remaining_count => {
+            Some(previous) if has_new_counts || previous.remaining_count != progress.remaining_count => {
                 is_due(MIN_INTERVAL)
             }
             Some(previous) => {
@@ -74,18 +87,29 @@ impl<'a> Reporter<'a> {
         progress.report_time = Some(SystemTime::now().into());
         self.reported_at = Some(Instant::now());
         let done_count = std::mem::take(&mut self.done_count);
-        // Ignore a failure. The next report contains the cursor and status again, so only this `done_count` is lost,
-        // which makes the job's count of processed images too low.
+        // Ignore a failure. The next report contains the cursor, the status and the counts again. Only `done_count` is
+        // lost, which is an estimate of the progress.
         let _ = propose(
             self.node,
             Command::ReportJob(ReportJob {
                 job_id: self.job_id,
                 part: Some(progress.clone()),
                 done_count,
+                counts: self.counts.clone(),
             }),
         )
         .await;
     }
+}
+
+/// Reports counts without any progress. Errors are ignored, because the caller repeats the report until it is stored.
+pub(super) async fn report_counts(node: &Node, job_id: u64, counts: Vec<JobCount>) {
+    let report = ReportJob {
+        job_id,
+        counts,
+        ..ReportJob::default()
+    };
+    let _ = propose(node, Command::ReportJob(report)).await;
 }
 
 /// Checks with the metadata leader that the job is still running, by sending a report without progress. The leader

@@ -15,8 +15,8 @@ use omma_common::ids::FieldId;
 use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobProgress, Metadata, MetadataRejection, ReportJob,
-    SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
+    CompleteDuplicates, DuplicatesStage, FailJob, JobCount, JobEntry, JobProgress, Metadata, MetadataRejection,
+    ReportJob, SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
 };
 use omma_proto::v1::{Collection, JobState};
 use prost::Message;
@@ -26,6 +26,7 @@ use self::queue::Queue;
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::fields;
 use super::subscriptions::has_uid;
+use crate::images::job_counts;
 use crate::images::slots::{slot_ranges, slot_set};
 
 /// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
@@ -35,7 +36,7 @@ const MATCHING_STAGE: Work = Work::FindDuplicates(DuplicatesStage::Matching as i
 pub(crate) const GROUPING_STAGE: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 /// Whether a job is done or canceled. A failed job has not ended, because it can be resumed.
-pub(super) fn has_ended(job: &JobEntry) -> bool {
+pub(crate) fn has_ended(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Done | JobState::Cancelled)
 }
 
@@ -45,11 +46,12 @@ pub(crate) fn is_runnable(job: &JobEntry) -> bool {
 }
 
 /// Whether a job updates or deletes by filter.
-pub(super) fn has_filter(job: &JobEntry) -> bool {
+pub(crate) fn has_filter(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)))
 }
 
-fn finds_duplicates(job: &JobEntry) -> bool {
+/// Whether a job finds duplicates.
+pub(crate) fn finds_duplicates(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::FindDuplicates(_)))
 }
 
@@ -307,15 +309,16 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
 }
 
 /// Records the progress of a step, even if the job was paused or canceled meanwhile. A shard group can also send a
-/// report whose `part` is `None`. Such a report changes nothing, and succeeds only if the group may begin a step.
+/// report with only counts, or an empty one, which changes nothing and succeeds only if the group may begin a step.
 ///
 /// # Errors
-/// Fails if the job does not exist, or if the report has no part and no step may begin.
+/// Fails if the job does not exist, or if the report is empty and no step may begin.
 pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult {
     let job = job_mut(metadata, report.job_id)?;
+    let are_counts_new = merge_counts(job, &report.counts);
     let Some(part) = report.part else {
-        return if is_runnable(job) {
-            Ok(false)
+        return if is_runnable(job) || !report.counts.is_empty() {
+            Ok(are_counts_new)
         } else {
             Err(MetadataRejection::JobEnded)
         };
@@ -328,7 +331,7 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
         .iter()
         .any(|stored_part| stored_part.group_id == part.group_id && stored_part.report_time == time);
     if reported_slots.is_empty() || is_duplicate_report {
-        return Ok(false);
+        return Ok(are_counts_new);
     }
 
     // The new part supersedes all earlier reports for its slots.
@@ -341,6 +344,19 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult
 
     update_state_from_parts(metadata, report.job_id, time);
     Ok(true)
+}
+
+/// Records the counts of shard groups, and returns whether any of them is new.
+fn merge_counts(job: &mut JobEntry, counts: &[JobCount]) -> bool {
+    if job_counts::includes(&job.counts, counts) {
+        return false;
+    }
+
+    let old_total = job_counts::done_total(&job.counts);
+    job_counts::merge(&mut job.counts, counts);
+    let increase = job_counts::done_total(&job.counts) - old_total;
+    job.done_count = job.done_count.saturating_add(increase);
+    true
 }
 
 /// Removes slots from a part, and scales its estimate of the remaining images accordingly.

@@ -44,10 +44,12 @@ pub(crate) fn now_micros() -> i64 {
     i64::try_from(since_epoch.as_micros()).unwrap_or(i64::MAX)
 }
 
-/// Wraps `command` with the collection UID and the request scope (the namespace of request IDs) from `header`.
+/// Wraps `command` with the collection UID, the request scope (the namespace of request IDs) and the last job ID from
+/// `header`.
 pub(crate) fn build_command(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
     ImageCommand {
         request_scope: header.request_scope,
+        last_job_id: header.last_job_id,
         ..command::build(request_id, header.collection_uid, command)
     }
 }
@@ -65,6 +67,7 @@ pub(crate) fn build_upsert(header: &GroupRequestHeader, records: Vec<UpsertRecor
         group_id: header.group_id,
         is_partial: false,
         limits: None,
+        job: None,
     }
 }
 
@@ -194,8 +197,11 @@ impl LocalReplica {
         {
             cost = cost.max(write_cost::BUDGET as usize / 2);
         }
-        let stores_data =
-            matches!(&command.command, Some(Command::Upsert(upsert)) if upsert.records.iter().any(has_client_data));
+        // A job checks the limits itself, because a client's deletion must be able to apply the job at a limit.
+        let stores_data = matches!(
+            &command.command,
+            Some(Command::Upsert(upsert)) if upsert.job.is_none() && upsert.records.iter().any(has_client_data)
+        );
         drop(command);
 
         let permit = self
@@ -245,7 +251,7 @@ pub(crate) fn rejection_error(rejection: ImageRejection, uid: u64) -> ApiError {
         ),
         ImageRejection::StaleSchema => ApiError::new(
             Reason::SchemaChanged,
-            format!("a field was just added to collection {uid}: try again"),
+            format!("a field, a subscription or a job was just added to collection {uid}: try again"),
         ),
         ImageRejection::SlotsMoved => StateError::SlotsMoved.into(),
         ImageRejection::OutOfOrder => ApiError::new(

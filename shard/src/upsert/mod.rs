@@ -45,7 +45,7 @@ pub(crate) struct Upsert<'a> {
     pub(crate) request_id: &'a str,
     /// The records, whose conditions have not been evaluated yet.
     pub(crate) command: UpsertRecords,
-    /// The default condition, for updates that do not specify one.
+    /// The default condition, for records that do not specify one.
     pub(crate) condition: Option<Arc<Filter>>,
 }
 
@@ -231,6 +231,7 @@ impl EvaluationInputs {
             .chain(embedding_fields.map(|(id, _)| *id))
             .collect();
 
+        let is_from_job = upsert.job.is_some();
         let mut event_count = 0;
         let started_at = Instant::now();
         for (position, record) in upsert.records.iter_mut().enumerate() {
@@ -241,7 +242,8 @@ impl EvaluationInputs {
                 continue;
             }
 
-            let fields = if record.update.is_some() {
+            let is_deletion = is_from_job && record.update.is_none();
+            let fields = if record.update.is_some() || is_deletion {
                 &update_fields
             } else {
                 &all_fields
@@ -266,9 +268,9 @@ impl EvaluationInputs {
                     .as_ref()
                     .map(|stored_image| values::filterable_attributes(&condition_schema, &stored_image.values))
                     .unwrap_or_default();
-                record.fails_condition = !matches(condition, &record.id, &attributes);
+                record.fails_condition |= !matches(condition, &record.id, &attributes);
             }
-            if record.fails_condition || self.subscriptions.is_empty() {
+            if record.fails_condition || is_deletion || self.subscriptions.is_empty() {
                 continue;
             }
 

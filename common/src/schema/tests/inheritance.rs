@@ -46,7 +46,7 @@ fn apply(digest: &'static str, old: &Values, write: &UpsertRecord) -> ImageAfter
         id: "a".into(),
         content_digest: digest.into(),
         create_micros: 7,
-        external_version: None,
+        ..StoredRecord::default()
     };
     image_after_write(
         &schema(),

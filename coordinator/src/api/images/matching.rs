@@ -15,7 +15,7 @@ use omma_common::filter::{all_of, exists, not};
 use omma_common::retry::Backoff;
 use omma_common::schema::Schema;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{MatchingUpdate, StartDeletion, StartUpdate};
+use omma_proto::internal::v1::{AnnounceSchemaRequest, MatchingUpdate, StartDeletion, StartUpdate};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
 use prost::Message;
@@ -24,6 +24,7 @@ use crate::api::jobs;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
+use crate::api::subscriptions::manage::send_to_all_groups;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count_images, missing_counts};
@@ -70,7 +71,7 @@ pub(crate) async fn delete_matching_images(
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
     // The job continues after an error here, so the error must not claim that nothing has happened.
-    let job = wait_briefly(&context, outcome.job_id)
+    let job = announce_and_wait(&context, &collection, outcome.job_id)
         .await
         .map_err(to_outcome_unknown)?;
     // Look for unknown attributes only if the filter matched nothing, since a misspelled name may be the cause.
@@ -133,7 +134,7 @@ pub(crate) async fn update_matching_images(
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
-    let job = wait_briefly(&context, outcome.job_id)
+    let job = announce_and_wait(&context, &collection, outcome.job_id)
         .await
         .map_err(to_outcome_unknown)?;
     let filter_without_matches = if has_matched_nothing(&job) {
@@ -153,6 +154,20 @@ pub(crate) async fn update_matching_images(
 /// Returns whether the job has finished without changing any image.
 fn has_matched_nothing(job: &pb::Job) -> bool {
     job.state() == JobState::Done && job.done_count == 0
+}
+
+/// Tells every shard group about a new job, and then waits briefly for it. A write that follows the response thus takes
+/// effect after the job, even if its coordinator or its group's leader has not heard of the job yet.
+async fn announce_and_wait(context: &Context, collection: &Collection, job_id: u64) -> Result<pb::Job, ApiError> {
+    // The cached map may lack a group that is older than the job. A group that is added later starts out knowing it.
+    context.cluster().fresh_map(context.deadline).await?;
+    let request = |group| AnnounceSchemaRequest {
+        header: Some(collection.request_header(group)),
+        job_id,
+        ..Default::default()
+    };
+    send_to_all_groups(context, request).await?;
+    wait_briefly(context, job_id).await
 }
 
 /// Polls the job while it is queued or running, and returns its latest state. Waits for at most [`MAX_WAIT`], and for

@@ -463,6 +463,7 @@ pub(crate) async fn notify_shard_groups(
     let request = |group| node::AnnounceSchemaRequest {
         header: Some(collection.request_header(group)),
         subscription_id,
+        job_id: 0,
     };
     send_to_all_groups(context, request).await.map(drop)
 }

@@ -1,7 +1,9 @@
-//! Tests the guarantees of jobs: faults never change a result silently, jobs by filter run in order, and skipped images
-//! are reported.
+//! Tests the guarantees of jobs: faults never change a result silently, jobs by filter run in order and before
+//! later writes, and skipped images are reported.
 
 mod faults;
+pub(crate) mod gate;
+mod later_writes;
 mod order;
 mod skipped;
 

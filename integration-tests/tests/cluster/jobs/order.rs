@@ -6,6 +6,7 @@ use omma_client::proto::{JobState, NewImage, UpdateMatchingImagesRequest};
 use omma_client::{Omma, filter, image_from_embedding};
 use omma_integration_tests::cluster::ClusterOptions;
 
+use super::gate::hold_jobs;
 use super::{TIMEOUT, expect_done, expect_failed, start};
 
 const COLLECTION: &str = "ordered";
@@ -38,8 +39,7 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
     });
     client.store(COLLECTION, images.collect(), TIMEOUT).await?;
 
-    // Without one of the shard groups, the first job cannot finish.
-    cluster.kill(2)?;
+    let gate = hold_jobs(&omma, COLLECTION).await?;
     let first = start_next_stage(&omma, 0).await?;
     let canceled = start_next_stage(&omma, 0).await?;
     let second = start_next_stage(&omma, 1).await?;
@@ -48,6 +48,10 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
         .await?
         .job_id;
     omma.cancel_job(canceled).await?;
+
+    // Without one of the shard groups, the first job cannot finish.
+    cluster.kill(2)?;
+    omma.cancel_job(gate).await?;
     expect_failed(&omma, first, "no leader").await?;
 
     cluster.restart(2)?;

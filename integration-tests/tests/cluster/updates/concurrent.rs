@@ -84,7 +84,8 @@ async fn a_job_reaches_each_image_once_while_slots_move_and_a_node_dies() -> Res
         }
         cluster.kill(0).and_then(|()| cluster.restart(0))
     };
-    tokio::try_join!(update_matching(omma, "n >= 100", "sale", integer(1)), kill)?;
+    let (job, ()) = tokio::try_join!(update_matching(omma, "n >= 100", "sale", integer(1)), kill)?;
+    ensure!(job.done_count == 1900, "{job:?}");
     ensure!(events(omma).await?.len() == 1900);
     ensure!(count(cluster, "sale = 1 and n >= 100").await? == 1900 && count(cluster, "sale = 1").await? == 1900);
     Ok(())

@@ -24,6 +24,7 @@ use super::writer::CollectionWriter;
 use crate::format::with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::indexes::changes::IndexChange;
+use crate::images::last_job_id;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
@@ -73,10 +74,15 @@ impl<'a> PendingChanges<'a> {
             request_id,
             request_scope,
             command: Some(operation),
+            last_job_id,
         }) = ImageCommand::decode(bytes.clone())
         else {
             return Ok(rejection_outcome(ImageRejection::Invalid).encode_to_vec().into());
         };
+
+        if last_job_id.is_some_and(|job_id| self.has_job_after(collection_uid, job_id)) {
+            return Ok(rejection_outcome(ImageRejection::StaleSchema).encode_to_vec().into());
+        }
 
         if request_id.is_empty() {
             return Ok(self
@@ -221,6 +227,13 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn is_dropped(&self, uid: u64) -> Option<bool> {
         let changed = self.collections.get(&uid).map(|collection| collection.dropped);
         changed.or_else(|| self.data.collections.get(uid).map(|collection| collection.dropped))
+    }
+
+    /// Whether the group knows an update or deletion by filter that is newer than the job `job_id`.
+    fn has_job_after(&self, uid: u64, job_id: u64) -> bool {
+        let changed = self.collections.get(&uid).map(last_job_id);
+        let newest_id = changed.or_else(|| self.data.collections.get(uid).as_deref().map(last_job_id));
+        newest_id > Some(job_id)
     }
 
     /// Returns a writer for a collection. Creates the collection if this group has never seen it.

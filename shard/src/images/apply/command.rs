@@ -31,6 +31,7 @@ pub(crate) fn build(request_id: &str, collection_uid: u64, command: Command) -> 
         request_scope: 0,
         collection_uid,
         command: Some(command),
+        last_job_id: None,
     }
 }
 

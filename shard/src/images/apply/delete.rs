@@ -128,8 +128,8 @@ fn meets_preconditions(
     delete: &DeleteRecords,
     position: usize,
 ) -> bool {
-    // A delete by filter lists in `versions` a digest of each image's state at the time when it matched the filter. A
-    // different digest means that the image has changed since, and may no longer match.
+    // The deletion of expired images lists in `versions` a digest of each image's state at the time when it was found.
+    // A different digest means that the image has changed since, and may have another expiry time.
     let expected_digest = delete.versions.get(position);
     let expected_etag = delete.expected_etags.get(&delete.ids[position]);
     let Some(document) = document else {

@@ -142,6 +142,10 @@ impl PendingChanges<'_> {
                 writer.write_computed_values(keys::version(log_index, position), command.field_id, computed, values)?;
             effects.push(effect as i32);
         }
+
+        if let Some(job) = &command.job {
+            writer.count_effects(job, &effects, /* skipped_count */ 0);
+        }
         Ok(ImageOutcome {
             effects,
             ..ImageOutcome::default()

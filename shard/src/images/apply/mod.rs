@@ -12,6 +12,7 @@ pub mod command;
 mod delete;
 mod events;
 mod fields;
+mod jobs;
 pub(super) mod retry;
 mod slots;
 mod tombstones;

@@ -66,6 +66,7 @@ impl PendingChanges<'_> {
             schema,
             records,
             outcomes,
+            jobs,
         } = import;
         let schema = schema.unwrap_or_default();
         // `from` and `to` are the cursors of the import before and after this batch. The batch is only applied if the
@@ -88,6 +89,9 @@ impl PendingChanges<'_> {
             if self.is_dropped(dropped_uid) != Some(true) {
                 self.drop_collection(dropped_uid);
             }
+        }
+        for imported in jobs {
+            self.import_jobs(imported);
         }
         for id in removed_ids
             .into_iter()

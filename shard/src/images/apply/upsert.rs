@@ -31,7 +31,7 @@ use super::writer::CollectionWriter;
 use crate::group::state_machine::StateError;
 use crate::images::store::etag;
 use crate::images::store::keys::{self, Version};
-use crate::images::{Document, Expiry, schema_of};
+use crate::images::{Document, Expiry, last_job_id, schema_of};
 
 impl PendingChanges<'_> {
     /// Applies a batch of writes to the collection with the ID `uid`.
@@ -52,6 +52,7 @@ impl PendingChanges<'_> {
             last_subscription_id,
             group_id,
             limits,
+            job,
             ..
         } = upsert;
         let schema = schema.unwrap_or_default();
@@ -91,12 +92,13 @@ impl PendingChanges<'_> {
             let version = keys::version(log_index, position);
             // Timestamps one microsecond apart preserve the order of the images in a request.
             let write_micros = write_micros.saturating_add(position as i64);
-            let (effect, details) = match &write.update {
+            let limits = limits.unwrap_or_default();
+            let (effect, details) = match (&job, &write.update) {
+                (Some(job), _) => writer.apply_job(job.job_id, version, &write, limits, write_micros, &expiry)?,
                 _ if writer.is_stale(&write)? => (WriteEffect::Stale, RecordDetails::default()),
-                Some(update) => {
-                    writer.update_attributes(version, &write, update, limits.unwrap_or_default(), &expiry)?
-                }
-                None => writer.upsert(version, &write, write_micros, &expiry)?,
+                _ if write.awaits_deletion => not_written(RecordProblem::AwaitsDeletion),
+                (None, Some(update)) => writer.update_attributes(version, &write, update, limits, &expiry)?,
+                (None, None) => writer.upsert(version, &write, write_micros, &expiry)?,
             };
 
             if matches!(effect, WriteEffect::Created | WriteEffect::Updated) {
@@ -107,13 +109,17 @@ impl PendingChanges<'_> {
                 outcome.details.insert(write.id, details);
             }
         }
+
+        if let Some(job) = &job {
+            writer.record_job_outcome(job, &outcome);
+        }
         Ok(outcome)
     }
 }
 
 /// The result of applying one write. The effect is `Unspecified` if the image was not written. The default value thus
 /// means "not written, without further details", as for a missing image or a different etag.
-type WriteResult = (WriteEffect, RecordDetails);
+pub(super) type WriteResult = (WriteEffect, RecordDetails);
 
 fn not_written(problem: RecordProblem) -> WriteResult {
     let details = RecordDetails {
@@ -197,7 +203,7 @@ impl CollectionWriter<'_, '_> {
     }
 
     /// Updates the attributes of an existing image. Embeddings are read only if an etag has to be checked.
-    fn update_attributes(
+    pub(super) fn update_attributes(
         &mut self,
         version: Version,
         write: &UpsertRecord,
@@ -296,7 +302,9 @@ impl CollectionWriter<'_, '_> {
                     content_digest: write.content_digest.clone(),
                     create_micros: create_micros_or(write, default_create_micros),
                     external_version,
+                    last_job_id: write.last_job_id.unwrap_or(last_job_id(self.collection)),
                 };
+                self.raise_last_job_id(stored_record.last_job_id);
                 if let Some(image) = &stored_image {
                     self.remove(image);
                 }

@@ -122,8 +122,13 @@ impl<'a> CollectionWriter<'_, 'a> {
             external_version,
             ..old.record.clone()
         };
+        self.replace_record(old, version, &record);
+    }
+
+    /// Replaces the record of a document. `record` must not differ in anything that an index depends on.
+    pub(super) fn replace_record(&mut self, old: &Document, version: Version, record: &StoredRecord) {
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
-        write_record(&mut self.staged.batch, self.collection, old.doc, &record);
+        write_record(&mut self.staged.batch, self.collection, old.doc, record);
         self.log_change_for_move(version, &record.id);
     }
 

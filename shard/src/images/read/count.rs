@@ -12,7 +12,7 @@ use omma_common::slot::{SlotSet, slot_of};
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, FacetValue};
 use omma_proto::attributes::string;
-use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals};
+use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, StoredRecord};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
 use prost::Message;
 
@@ -26,7 +26,7 @@ const MAX_FACET_VALUES: usize = 1000;
 /// Size limit for the counted values of one attribute. When it is reached, the rarer values are omitted.
 const MAX_FACET_BYTES: usize = 512 << 10;
 /// Maximum number of images that one command deletes by filter.
-pub const MAX_DELETES_PER_COMMAND: usize = 1000;
+const MAX_DELETES_PER_COMMAND: usize = 1000;
 
 impl ImageState {
     /// Counts the images that match `filter`, and computes facet counts over these images for each of `attributes`.
@@ -92,7 +92,7 @@ impl ImageState {
         Ok(response)
     }
 
-    /// Returns a command that deletes up to [`MAX_DELETES_PER_COMMAND`] images that match `filter` and are in writable
+    /// Returns a command that deletes up to `MAX_DELETES_PER_COMMAND` images that match `filter` and are in writable
     /// slots.
     ///
     /// The command skips any image that changes before the command is applied.
@@ -129,7 +129,7 @@ impl ImageState {
 
     /// Finds up to `limit` images in `slots` that match `filter`, after the document `cursor`.
     ///
-    /// Returns their document IDs and image IDs, and the number of matches that follow them. Fails unless all of
+    /// Returns their document IDs and records, and the number of matches that follow them. Fails unless all of
     /// `slots` are writable.
     pub(crate) fn next_matching_images(
         &self,
@@ -138,14 +138,14 @@ impl ImageState {
         slots: &SlotSet,
         cursor: DocId,
         limit: usize,
-    ) -> Result<(Vec<(DocId, String)>, usize), StateError> {
+    ) -> Result<(Vec<(DocId, StoredRecord)>, usize), StateError> {
         let (snapshot, selection) =
             self.snapshot_and_select(uid, Some(slots), |evaluator| evaluator.select(filter, None))?;
         snapshot.ensure_slots_writable(slots)?;
 
         let mut matches = Vec::new();
         for doc in selection.keys_after(cursor).take(limit) {
-            matches.push((doc, snapshot.images().existing_record(doc)?.id));
+            matches.push((doc, snapshot.images().existing_record(doc)?));
         }
         // `count` comes from the `AllowList` trait. Its second argument only matters to implementations that return an
         // estimate, whereas `selection` counts exactly.

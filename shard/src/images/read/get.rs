@@ -103,6 +103,7 @@ impl ReadSnapshot {
             content_digest,
             create_micros,
             external_version,
+            ..
         } = record;
         Ok(GroupImage {
             id,

@@ -83,7 +83,7 @@ impl Collections {
             .collect()
     }
 
-    /// The digest of all images and subscription events. `changed` holds collections as they will be after a batch that
+    /// The digest of all images, subscription events and job counts. `changed` holds collections as they will be after a batch that
     /// is still being applied, and takes precedence over their current state.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let collections = self.0.read();
@@ -93,9 +93,13 @@ impl Collections {
             .map(|entry| &*entry.metadata)
             .filter(|metadata| !changed.contains_key(&metadata.uid));
         let live = unchanged.chain(changed.values().filter(|metadata| !metadata.dropped));
-        live.flat_map(|metadata| [&metadata.digest, &metadata.events_digest, &metadata.tombstones_digest])
-            .map(|part| digest::from_bytes(part))
-            .sum()
+        let collection_digest = |metadata: &StoredCollection| {
+            let stored_digests = [&metadata.digest, &metadata.events_digest, &metadata.tombstones_digest];
+            let jobs_digest = metadata.jobs.iter().map(|jobs| digest::hash_jobs(metadata.uid, jobs));
+            let parts = stored_digests.into_iter().map(|part| digest::from_bytes(part));
+            parts.chain(jobs_digest).sum::<Digest>()
+        };
+        live.map(collection_digest).sum()
     }
 
     /// Returns the indexes of a live collection, creating them if needed.

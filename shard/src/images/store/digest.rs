@@ -10,7 +10,7 @@ use std::num::Wrapping;
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::{StoredEvent, StoredRecord, StoredValue, Tombstone};
+use omma_proto::internal::v1::{StoredEvent, StoredJobs, StoredRecord, StoredValue, Tombstone};
 use prost::Message;
 
 use super::keys::DocId;
@@ -36,6 +36,11 @@ pub(in crate::images) fn hash_event(collection_uid: u64, event: &StoredEvent) ->
 /// Hashes the tombstone of a deleted image, which includes its key.
 pub(in crate::images) fn hash_tombstone(collection_uid: u64, tombstone: &Tombstone) -> Digest {
     hash(&[collection_uid], &tombstone.encode_to_vec())
+}
+
+/// Hashes what a group knows about the jobs of a collection.
+pub(in crate::images) fn hash_jobs(collection_uid: u64, jobs: &StoredJobs) -> Digest {
+    hash(&[collection_uid], &jobs.encode_to_vec())
 }
 
 fn hash(key_parts: &[u64], bytes: &[u8]) -> Digest {

@@ -60,7 +60,7 @@ impl Document {
 
     /// A hash that changes when the document is replaced or any filterable value is rewritten.
     ///
-    /// A delete by filter uses it to skip images that changed after they matched. All filterable values must be loaded.
+    /// Expiry uses it to skip images that changed after they were found. All filterable values must be loaded.
     pub(in crate::images) fn versions_digest(&self, schema: &StoredSchema) -> u64 {
         let versions =
             stored::filterable_field_ids(schema).filter_map(|field| Some([field.into(), *self.versions.get(&field)?]));
@@ -79,6 +79,7 @@ impl Document {
             content_digest,
             create_micros,
             external_version,
+            last_job_id,
         } = self.record;
         UpsertRecord {
             id,
@@ -87,6 +88,7 @@ impl Document {
             content_digest,
             create_micros,
             external_version,
+            last_job_id: Some(last_job_id),
             ..UpsertRecord::default()
         }
     }
@@ -101,6 +103,11 @@ pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
         index: 0,
     };
     collection.schema.as_ref().unwrap_or(&EMPTY)
+}
+
+/// The newest update or deletion by filter that the group knows for a collection, or 0.
+pub(crate) fn last_job_id(collection: &StoredCollection) -> u64 {
+    collection.jobs.as_ref().map_or(0, |jobs| jobs.last_job_id)
 }
 
 /// Number of images that have a value for `field`.

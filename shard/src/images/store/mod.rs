@@ -10,6 +10,7 @@ pub(super) mod documents;
 pub(super) mod etag;
 pub(super) mod events;
 pub(super) mod expiry;
+pub(crate) mod job_counts;
 pub(super) mod keys;
 pub(super) mod outcomes;
 pub mod slots;

@@ -92,6 +92,7 @@ fn set_second(computed: Vec<(String, ComputedValue)>) -> Command {
         schema: both_fields(),
         field_id: SECOND,
         values,
+        job: None,
     })
 }
 

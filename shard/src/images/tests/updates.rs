@@ -83,6 +83,7 @@ impl Photos {
             schema: all_fields(),
             field_id: SHARPNESS,
             values: batch.to_vec(),
+            job: None,
         };
         all.chunks(VALUES_PER_COMMAND)
             .map(|batch| self.run(Command::SetFields(set(batch))))

@@ -233,6 +233,7 @@ fn backup_image(entry: Entry, names: &BTreeMap<FieldId, String>) -> BackupImage 
         content_digest,
         create_micros,
         external_version,
+        ..
     } = document.record;
     let values = document
         .values

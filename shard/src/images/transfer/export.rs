@@ -17,7 +17,8 @@
 
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{
-    ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection, Tombstone, UpsertMode, UpsertRecord,
+    ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, Tombstone, UpsertMode,
+    UpsertRecord,
 };
 use prost::Message;
 
@@ -180,6 +181,7 @@ impl ChangeReader<'_> {
                 .filter(|collection| collection.dropped)
                 .map(|collection| collection.uid)
                 .collect();
+            self.batch.jobs = collections.iter().filter_map(jobs_to_import).collect();
         }
 
         let first_uid = self.cursor.collection_uid;
@@ -350,6 +352,16 @@ impl ChangeReader<'_> {
         }
         Ok(true)
     }
+}
+
+/// Returns the state of a collection's jobs, if it has any. The target reports the counts of this group too, because
+/// this group may be removed before it reports them itself.
+fn jobs_to_import(collection: &StoredCollection) -> Option<ImportedJobs> {
+    collection.jobs.as_ref().map(|jobs| ImportedJobs {
+        collection_uid: collection.uid,
+        schema: collection.schema.clone(),
+        jobs: Some(jobs.clone()),
+    })
 }
 
 /// Converts a tombstone to a write that restores it.

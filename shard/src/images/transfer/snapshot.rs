@@ -302,6 +302,7 @@ impl SnapshotReceiver {
             schema: collection.schema,
             dropped: collection.dropped,
             last_subscription_id: collection.last_subscription_id,
+            jobs: collection.jobs,
             ..Default::default()
         };
         self.collections = start

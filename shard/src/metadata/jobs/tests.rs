@@ -117,6 +117,7 @@ impl Cluster {
             job_id,
             part: Some(part),
             done_count: 5,
+            counts: Vec::new(),
         });
         self.run(report.clone()).unwrap();
         report
@@ -207,6 +208,29 @@ fn a_default_that_is_chosen_during_a_backfill_stays() {
     cluster.run(Command::UpdateCollection(choice)).unwrap();
     cluster.finish(job, ALL_SLOTS, 0);
     assert_eq!(cluster.state_and_default(job), (JobState::Done, "old"));
+}
+
+#[test]
+fn the_counts_of_groups_may_be_reported_late_twice_and_after_the_end() {
+    let mut cluster = Cluster::new();
+    let job_id = cluster.start_deletion().unwrap();
+    cluster.set_job_state(job_id, JobState::Cancelled).unwrap();
+
+    for (group_id, done_count, total) in [(1, 5, 5), (1, 5, 5), (2, 3, 8), (1, 2, 8), (1, 9, 12)] {
+        let count = omma_proto::internal::v1::JobCount {
+            job_id,
+            group_id,
+            done_count,
+            skipped_count: 0,
+        };
+        let report = ReportJob {
+            job_id,
+            counts: vec![count],
+            ..Default::default()
+        };
+        cluster.run(Command::ReportJob(report)).unwrap();
+        assert_eq!(cluster.job(job_id).done_count, total);
+    }
 }
 
 #[test]
