@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 
 use super::checks::Check;
-use super::step::{Outcome, User};
+use super::step::{Change, Outcome, User};
 
 /// An event that every feature must survive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,8 +38,66 @@ const OUTCOMES: [Outcome; 7] = [
     Outcome::Denied,
 ];
 
+/// The disruptions that jobs must survive after a write has overtaken them.
+const JOB_DISRUPTIONS: [Disruption; 5] = [
+    Disruption::NodeKill,
+    Disruption::ClusterKill,
+    Disruption::CoordinatorKill,
+    Disruption::AddedGroups,
+    Disruption::RemovedGroups,
+];
+
+/// A [`Change`] without its values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum WriteKind {
+    Upsert,
+    /// Sets the attribute that the filters of jobs test.
+    SetPublic,
+    SetOther,
+    Delete,
+}
+
+impl From<Change> for WriteKind {
+    fn from(change: Change) -> Self {
+        match change {
+            Change::Upsert(_) => Self::Upsert,
+            Change::SetPublic(_) | Change::Expire => Self::SetPublic,
+            Change::SetTitle(_) | Change::SetEmbedding { .. } => Self::SetOther,
+            Change::Delete => Self::Delete,
+        }
+    }
+}
+
+/// A write that has overtaken a queued job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Race {
+    pub(super) job: WriteKind,
+    /// Whether the image matched the job's filter when the job was accepted.
+    pub(super) is_selected: bool,
+    pub(super) write: WriteKind,
+}
+
+/// Returns every write to a selected image, and the writes that can make another image match.
+fn required_races() -> Vec<Race> {
+    use WriteKind::{Delete, SetOther, SetPublic, Upsert};
+    let mut races = Vec::new();
+    for job in [SetOther, Delete] {
+        let race = |is_selected, write| Race {
+            job,
+            is_selected,
+            write,
+        };
+        races.extend([Upsert, SetPublic, SetOther, Delete].map(|write| race(true, write)));
+        races.extend([Upsert, SetPublic].map(|write| race(false, write)));
+    }
+    races
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Goal {
+    JobRace(Race),
+    /// A disruption has hit unfinished jobs that a write had overtaken.
+    DisruptedJobRace(Disruption),
     /// A check has exercised its feature directly after a disruption.
     Check(Check, User, Disruption),
     Write(Outcome),
@@ -50,6 +108,8 @@ pub(super) enum Goal {
 /// Fails unless a run has reached all goals.
 pub(super) fn check(reached: &BTreeSet<Goal>) -> Result<()> {
     let mut missing = vec![Goal::SubscriptionEvent, Goal::QuerySampleLoaded];
+    missing.extend(required_races().into_iter().map(Goal::JobRace));
+    missing.extend(JOB_DISRUPTIONS.map(Goal::DisruptedJobRace));
     missing.extend(OUTCOMES.map(Goal::Write));
     for (check, user) in Check::all() {
         missing.extend(DISRUPTIONS.map(|disruption| Goal::Check(check, user, disruption)));

@@ -2,7 +2,8 @@
 //!
 //! A run writes to one collection of a three-node cluster. It also backs up, restores, deletes and undeletes the
 //! collection, reshards, and kills processes during these operations. After each step, it compares the cluster with a
-//! reference model, both with and without a namespace.
+//! reference model, both with and without a namespace. Jobs by filter stay unfinished over several steps, so that they
+//! race against the writes of these steps.
 //!
 //! Operations run one at a time, and are retried until they succeed, so the model has only one possible state. The
 //! chaos tests cover concurrent clients. A seed repeats the steps, but not their timing.
@@ -10,6 +11,7 @@
 mod api;
 mod checks;
 mod coverage;
+mod jobs;
 mod model;
 mod nodes;
 mod random;
@@ -66,5 +68,6 @@ async fn run_steps(run: &mut Run, nodes: &mut Nodes, seed: u64, random_steps: us
         let step = random::step(&mut rng, &run.model);
         run.step(nodes, step).await?;
     }
+    run.step(nodes, Operation::AwaitJobs.into()).await?;
     run.step(nodes, Operation::Settle.into()).await
 }

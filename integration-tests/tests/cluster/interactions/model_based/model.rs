@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::step::{Change, FRAME_SECONDS, FRAMES, Id, KEYWORD, Outcome, PHOTO_FILES, User, Values, Write, parse_frame};
+use super::jobs::UnfinishedJobs;
+use super::step::{
+    Change, FRAME_SECONDS, FRAMES, Id, Job, KEYWORD, Outcome, PHOTO_FILES, User, Values, Write, parse_frame,
+};
 
 /// The expected state of the cluster and the backup repository. All collections have the same name.
 #[derive(Debug, Default)]
@@ -12,6 +15,8 @@ pub(super) struct Model {
     pub(super) deleted: VecDeque<(u64, Collection)>,
     /// The backups, newest first.
     pub(super) backups: VecDeque<Backup>,
+    /// The jobs that `live` already reflects, but the cluster's reads may not.
+    pub(super) jobs: UnfinishedJobs,
 }
 
 #[derive(Debug)]
@@ -69,6 +74,22 @@ impl Collection {
             self.versions.insert(write.id, version);
         }
         outcome
+    }
+
+    /// Returns the images that match the filter of `job`.
+    pub(super) fn select(&self, job: Job) -> BTreeSet<Id> {
+        let mut images = self.list(User::Operator);
+        images.retain(|_, values| values.is_public == job.selects_public);
+        images.into_keys().collect()
+    }
+
+    /// Applies a job's change to the images that it has selected, and returns how many it has changed or deleted.
+    pub(super) fn change_all(&mut self, ids: &BTreeSet<Id>, change: Change) -> u64 {
+        let mut changed_count = 0;
+        for id in ids {
+            changed_count += u64::from(self.change(id, change) != Outcome::Unchanged);
+        }
+        changed_count
     }
 
     fn change(&mut self, id: Id, change: Change) -> Outcome {

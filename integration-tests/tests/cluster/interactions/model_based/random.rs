@@ -8,7 +8,7 @@ use rand::seq::IteratorRandom;
 
 use super::model::{Collection, Model};
 use super::step::{
-    Change, FRAMES, Id, Kill, NODES, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
+    Change, FRAMES, Id, Job, Kill, NODES, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
 };
 
 const MAX_GROUPS: usize = 4;
@@ -20,6 +20,8 @@ pub(super) fn step(rng: &mut StdRng, model: &Model) -> Step {
         (Some(_), 4..6) | (None, 20..30) => Operation::Settle,
         (None, 30..65) => Operation::Undelete(rng.random_range(0..model.deleted.len())),
         (None, _) => Operation::Restore(rng.random_range(0..model.backups.len())),
+        (Some(collection), _) if !model.jobs.is_empty() => operation_during_jobs(rng, collection),
+        (Some(_), 16..24) => Operation::QueueJob(job(rng)),
         (Some(_), 6..11) => Operation::BackUp,
         (Some(_), 11..16) => Operation::DeleteCollection,
         (Some(collection), _) => image_operation(rng, collection),
@@ -35,6 +37,7 @@ fn kill(rng: &mut StdRng, operation: Operation) -> Option<Kill> {
         Operation::Settle => return None,
         Operation::Write(_) | Operation::Rename { .. } => (0.04, 40),
         Operation::DeleteCollection | Operation::Undelete(_) => (0.2, 40),
+        Operation::QueueJob(_) | Operation::ReleaseJobs | Operation::AwaitJobs => (0.3, 100),
         Operation::Hide(_) | Operation::BackUp | Operation::Restore(_) | Operation::Reshard(_) => (0.25, 500),
     };
     // A command must survive the loss of a node, but may give up while the whole cluster is unreachable.
@@ -46,6 +49,26 @@ fn kill(rng: &mut StdRng, operation: Operation) -> Option<Kill> {
     };
     let delay = Duration::from_millis(rng.random_range(0..max_delay_millis));
     rng.random_bool(probability).then_some(Kill { victim, delay })
+}
+
+/// Returns an operation that does not read images, because reads do not match the model while jobs are unfinished.
+fn operation_during_jobs(rng: &mut StdRng, collection: &Collection) -> Operation {
+    match rng.random_range(0..10) {
+        0 => Operation::QueueJob(job(rng)),
+        1 => Operation::ReleaseJobs,
+        2 => Operation::AwaitJobs,
+        _ => Operation::Write(write(rng, collection)),
+    }
+}
+
+fn job(rng: &mut StdRng) -> Job {
+    let selects_public = rng.random_bool(0.5);
+    let change = match rng.random_range(0..5) {
+        0 => Change::Delete,
+        1 | 2 => Change::SetPublic(!selects_public),
+        _ => Change::SetTitle(TITLES[rng.random_range(0..TITLES.len())]),
+    };
+    Job { selects_public, change }
 }
 
 fn image_operation(rng: &mut StdRng, collection: &Collection) -> Operation {

@@ -73,8 +73,16 @@ impl Run {
         if self.model.live.is_none() {
             return self.check_deleted_collections().await;
         }
+        // Reads show the changes of an unfinished job only in part.
+        if !self.model.jobs.is_empty() {
+            if self.model.jobs.has_raced {
+                let goals = self.disruptions.iter().copied().map(Goal::DisruptedJobRace);
+                self.report.reached_goals.extend(goals);
+            }
+            return Ok(());
+        }
         self.check_reads(Check::select(step, self.step_count)).await?;
-        self.check_events().await
+        self.check_events(step.operation).await
     }
 
     async fn apply(&mut self, operation: Operation) -> Result<()> {
@@ -82,6 +90,17 @@ impl Run {
             Operation::Write(write) => self.write(write).await,
             Operation::Rename { user, from, to } => self.rename(user, from, to).await,
             Operation::Hide(id) => self.hide(id).await,
+            Operation::QueueJob(job) => {
+                let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+                self.model.jobs.queue(&self.api.operator, collection, job).await
+            }
+            Operation::ReleaseJobs => self.model.jobs.release(&self.api.operator).await,
+            Operation::AwaitJobs => {
+                for result in self.model.jobs.finish(&self.api.operator).await? {
+                    self.report.record("job", result);
+                }
+                Ok(())
+            }
             Operation::BackUp => self.back_up().await,
             Operation::Restore(position) => self.restore(position).await,
             Operation::DeleteCollection => self.delete_collection().await,
@@ -104,6 +123,10 @@ impl Run {
         }
         self.report.record("write", compare("outcome", outcome, expected));
         self.report.reached_goals.insert(Goal::Write(outcome));
+        if !matches!(expected, Outcome::Denied | Outcome::Stale) {
+            let races = self.model.jobs.record_write(write);
+            self.report.reached_goals.extend(races.into_iter().map(Goal::JobRace));
+        }
         Ok(())
     }
 
@@ -219,13 +242,18 @@ impl Run {
         Ok(())
     }
 
-    async fn check_events(&mut self) -> Result<()> {
+    async fn check_events(&mut self, operation: Operation) -> Result<()> {
         let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
-        let ids = events(&self.api.operator, COLLECTION, SUBSCRIPTION, &mut collection.cursor).await?;
+        let mut ids = events(&self.api.operator, COLLECTION, SUBSCRIPTION, &mut collection.cursor).await?;
         if !ids.is_empty() {
             self.report.reached_goals.insert(Goal::SubscriptionEvent);
         }
-        let expected = take(&mut collection.unread_events);
+        let mut expected = take(&mut collection.unread_events);
+        // A job reaches its images in no particular order.
+        if matches!(operation, Operation::AwaitJobs) {
+            ids.sort_unstable();
+            expected.sort_unstable();
+        }
         self.report.record("subscription", compare("events", ids, expected));
         Ok(())
     }

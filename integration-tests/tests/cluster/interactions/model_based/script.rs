@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use super::step::{
-    Change, FRAMES, Id, Kill, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
+    Change, FRAMES, Id, Job, Kill, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
 };
 
 pub(super) fn steps() -> Vec<Step> {
     let operations = regressions().into_iter().chain(frames_and_versions());
-    operations.map(Step::from).chain(disruptions()).collect()
+    operations
+        .map(Step::from)
+        .chain(disruptions())
+        .chain(job_races())
+        .collect()
 }
 
 /// The kept copy of a hidden image is renamed, deleted, replaced and expired. Then an upsert matches the subscription
@@ -72,6 +76,43 @@ fn disruptions() -> Vec<Step> {
         Operation::DeleteCollection.into(),
         Operation::Undelete(1).into(),
     ]
+}
+
+/// Races every kind of write against a queue of jobs, first with an update at its head, and then with a deletion.
+/// Processes are killed and slots move before the jobs run, and while they run.
+fn job_races() -> Vec<Step> {
+    let [a, b, c, d, e, f, g] = PHOTOS;
+    let private = Change::Upsert(Values {
+        is_public: false,
+        ..values(0)
+    });
+    let queue = |selects_public, change| Operation::QueueJob(Job { selects_public, change });
+
+    let mut steps = Vec::new();
+    for (change, groups, victim) in [
+        (Change::SetTitle(TITLES[2]), 3, Victim::Node(1)),
+        (Change::Delete, 2, Victim::AllNodes),
+    ] {
+        let before_jobs = [a, b, c, d].map(|id| write(id, upsert_with_embedding(0)));
+        steps.extend(before_jobs.map(Step::from));
+        steps.extend([write(e, private), write(f, private), write(g, Change::Delete)].map(Step::from));
+        steps.extend([
+            queue(true, change).into(),
+            write(a, upsert(1)).into(),
+            write(b, Change::SetPublic(false)).into(),
+            Operation::Reshard(groups).into(),
+            with_kill(write(c, Change::SetTitle(TITLES[3])), Victim::Coordinator),
+            write(d, Change::Delete).into(),
+            write(e, Change::SetPublic(true)).into(),
+            write(g, upsert(0)).into(),
+            queue(false, Change::SetPublic(true)).into(),
+            Operation::Settle.into(),
+            with_kill(Operation::ReleaseJobs, victim),
+            write(f, Change::SetTitle(TITLES[1])).into(),
+            Operation::AwaitJobs.into(),
+        ]);
+    }
+    steps
 }
 
 fn values(file: usize) -> Values {

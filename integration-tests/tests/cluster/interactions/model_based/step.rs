@@ -77,6 +77,15 @@ pub(super) struct Write {
     pub(super) change: Change,
 }
 
+/// An update or deletion by filter.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Job {
+    /// Whether the filter matches the public images, or the others.
+    pub(super) selects_public: bool,
+    /// `SetPublic`, `SetTitle` or `Delete`.
+    pub(super) change: Change,
+}
+
 /// The response to a [`Write`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Outcome {
@@ -99,6 +108,12 @@ pub(super) enum Operation {
     },
     /// Groups the duplicates, and hides the photo if it has a kept copy.
     Hide(Id),
+    /// Starts a job, which stays queued until the jobs are released or awaited.
+    QueueJob(Job),
+    /// Lets the queued jobs run during the following steps.
+    ReleaseJobs,
+    /// Waits until all jobs have ended.
+    AwaitJobs,
     BackUp,
     DeleteCollection,
     /// Undeletes the deleted collection at this position, counted from the newest.
