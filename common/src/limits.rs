@@ -94,6 +94,10 @@ pub const DEFAULT_K: u32 = 10;
 pub const MAX_BOOSTS: usize = 8;
 /// The maximum number of facets per query.
 pub const MAX_SEARCH_FACETS: usize = 16;
+/// The maximum number of boundaries between the numeric ranges of a facet.
+pub const MAX_FACET_BOUNDARIES: usize = 100;
+/// The maximum number of attributes whose values one request can count.
+pub const MAX_COUNTED_ATTRIBUTES: usize = 16;
 /// The maximum number of hits that a query's total, facets and sorting cover.
 pub const MAX_TOTAL: usize = 10_000;
 /// The default number of hits that a query's total, facets and sorting cover.
@@ -124,7 +128,7 @@ pub const MAX_SYNONYMS_PER_SET: usize = 20;
 pub const MAX_EXTRACTED_TEXT_BYTES: usize = 16 << 10;
 /// The maximum number of OCR lines that are stored per image.
 pub const MAX_TEXT_LINES: usize = 512;
-/// The maximum length of the prefix in a `begins with` condition, and of the prefix by which strings are sorted.
+/// The maximum length of the prefix in a `begins with` condition. The attribute index keeps this much of a string.
 pub const MAX_PREFIX_BYTES: usize = 128;
 /// The maximum number of attributes whose types a collection declares.
 pub const MAX_ATTRIBUTE_DECLARATIONS: usize = 64;

@@ -23,6 +23,7 @@ struct DuplicateQuery {
 
 /// Builds the gRPC request from a body that is an image file, a multipart form or JSON.
 fn build_request(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, ApiError> {
+    let rest_request = &rest_request.without_overridden_parameters(|name| (name == "image_id").then_some(name))?;
     let mut request: pb::SearchDuplicatesRequest = rest_request.parse_parameters()?;
     request.image = match &rest_request.form {
         Some(form) => form.single_file()?,

@@ -18,6 +18,7 @@ use omma_proto::v1::new_image::Data;
 use omma_proto::{json, v1 as pb};
 use prost::Message;
 use schemars::{JsonSchema, SchemaGenerator};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::boxes::JsonBox;
@@ -26,6 +27,7 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::form::{Form, FormFile, UPLOAD_FILE_PART};
 use super::gateway::RestCall;
+use super::json_input::{self, Input};
 use super::request::{COMMON_PARAMETERS, NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::{RestResult, cached_response, json_response};
 use super::versions::{self, VersionParameter};
@@ -145,6 +147,14 @@ struct Attributes(#[serde(deserialize_with = "json::attributes")] BTreeMap<Strin
 #[derive(Debug, Deserialize)]
 struct Embeddings(#[serde(deserialize_with = "json::map")] BTreeMap<String, Vec<f32>>);
 
+fn parse_json_parameter<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, ApiError> {
+    json_input::parse(
+        Input::Parameter(name),
+        text.as_bytes(),
+        &format!("is not valid JSON for {name}"),
+    )
+}
+
 /// Parses an attribute value from a query string as JSON or as a timestamp, and falls back to a string.
 fn parse_attribute(text: &str) -> pb::AttributeValue {
     serde_json::from_str(text).unwrap_or_else(|_| parse_timestamp(text).map_or_else(|| string(text), timestamp))
@@ -217,7 +227,6 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in parameters {
-        let invalid_json = |e| ApiError::invalid_field(name, format!("is not valid JSON for {name}: {e}"));
         let is_json_object = text.trim_start().starts_with('{');
         match (name.as_str(), is_json_object) {
             ("external_version", _) => {
@@ -232,17 +241,17 @@ fn add_attributes<'a>(
                     .map_err(|_| ApiError::invalid_field(name, "must be true or false"))?;
             }
             ("attributes", true) => {
-                let Attributes(attributes) = serde_json::from_str(text).map_err(invalid_json)?;
+                let Attributes(attributes) = parse_json_parameter(name, text)?;
                 for (name, value) in attributes {
                     image.attributes.entry(name).or_insert(value);
                 }
             }
             ("embedding", _) => {
-                let values = serde_json::from_str(text).map_err(invalid_json)?;
+                let values = parse_json_parameter(name, text)?;
                 add_embeddings(image, name, BTreeMap::from([(FIRST_FIELD.to_owned(), values)]))?;
             }
             ("embeddings", true) => {
-                let Embeddings(embeddings) = serde_json::from_str(text).map_err(invalid_json)?;
+                let Embeddings(embeddings) = parse_json_parameter(name, text)?;
                 add_embeddings(image, name, embeddings)?;
             }
             _ => {
@@ -279,6 +288,8 @@ fn add_embeddings(
 /// Parses the image of a PUT request, whose body is an image file, a multipart form or JSON. Query parameters and the
 /// form's text fields become attributes.
 fn parse_image(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
+    let rest_request =
+        &rest_request.without_overridden_parameters(|name| (name == "find_duplicates").then_some(name))?;
     let mut image = match &rest_request.form {
         Some(form) => image_from_file(&rest_request.image_id(), form.single_file()?),
         None if rest_request.is_json() => rest_request

@@ -25,6 +25,7 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::gateway::{Gateway, RestCall, next_chunk};
 use super::images::NewImage;
+use super::json_input::{self, Input};
 use super::request::{NO_FIELD_PATH_PREFIX, check_json_complexity};
 use super::response::RestResult;
 use crate::access::ClientId;
@@ -245,8 +246,7 @@ async fn wait_for_zero(mut count: watch::Receiver<usize>) {
 /// Parses one line. On failure, returns the image ID (empty if it cannot be read) and the error.
 fn parse_line(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
     check_json_complexity("line", line).map_err(|error| (String::new(), error))?;
-    serde_json::from_slice::<NewImage>(line)
-        .map_err(|e| ApiError::invalid_field("line", format!("is not valid JSON for an image: {e}")))
+    json_input::parse::<NewImage>(Input::Message("line"), line, "is not valid JSON for an image")
         .and_then(|image| image.into_proto(NO_FIELD_PATH_PREFIX))
         .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }

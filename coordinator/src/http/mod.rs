@@ -18,6 +18,7 @@ mod gateway;
 mod id_path;
 pub(crate) mod images;
 pub(crate) mod ingest;
+mod json_input;
 pub(crate) mod lists;
 mod openapi;
 mod origin;

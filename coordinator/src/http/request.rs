@@ -7,10 +7,11 @@ use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_proto::codec::MAX_FIELDS;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Number, Value, json};
 
 use super::form::Form;
+use super::json_input::{self, Input};
 
 /// The header for base64-encoded session tokens. Writes return a token, and a read that passes it sees those writes.
 pub(super) const SESSION_HEADER: &str = "omma-session-token";
@@ -151,8 +152,21 @@ impl RestRequest {
         }
         let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
         check_json_complexity("body", body)?;
-        serde_json::from_slice(body)
-            .map_err(|e| ApiError::invalid_field("body", format!("is not valid JSON for this request: {e}")))
+        json_input::parse(Input::Message("body"), body, "is not valid JSON for this request")
+    }
+
+    /// Returns the request without the query parameters that a JSON body overrides. Any value other than `null` does
+    /// so, including `false`, 0, `""` and `[]`, which a parsed body cannot tell from an absent field.
+    ///
+    /// `body_field` returns the field that overrides a parameter, if there is one.
+    pub(super) fn without_overridden_parameters(&self, body_field: fn(&str) -> Option<&str>) -> Result<Self, ApiError> {
+        let mut request = self.clone();
+        if self.is_json() && self.query.iter().any(|(name, _)| body_field(name).is_some()) {
+            let fields: BTreeMap<String, Option<IgnoredAny>> = self.parse_json_body()?;
+            let is_set = |field: &str| fields.get(field).is_some_and(Option::is_some);
+            request.query.retain(|(name, _)| !body_field(name).is_some_and(is_set));
+        }
+        Ok(request)
     }
 }
 
@@ -207,11 +221,9 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
         [text] if has_type("boolean") => text.parse::<bool>().ok().map(Value::from),
         // A filter expression never starts with a brace, so this is a filter object.
         [text] if name == "filter" && text.trim_start().starts_with('{') => {
-            let filter = serde_json::from_str::<omma_proto::v1::Filter>(text);
-            Some(json!(filter.map_err(|error| ApiError::invalid_field(
-                name,
-                format!("cannot be read: {error}")
-            ))?))
+            let filter: omma_proto::v1::Filter =
+                json_input::parse(Input::Parameter(name), text.as_bytes(), "cannot be read")?;
+            Some(json!(filter))
         }
         [text] => Some(json!(text)),
         _ => return Err(repeated_parameter_error(name)),
@@ -222,13 +234,13 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
 /// Adds a value to `fields` if `T` has a field with that name. To find that out, it deserializes a `T` from an
 /// object with only this field, so all fields of `T` must have a default.
 fn add_field<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
-    match T::deserialize(&json!({ name: value })) {
+    match serde_path_to_error::deserialize::<_, T>(&json!({ name: value })) {
         Ok(_) => {
             fields.insert(name.to_owned(), value);
         }
         // serde identifies unknown fields only in the error message.
-        Err(error) if error.to_string().starts_with("unknown field") => {}
-        Err(error) => return Err(ApiError::invalid_field(name, format!("cannot be read: {error}"))),
+        Err(error) if error.inner().to_string().starts_with("unknown field") => {}
+        Err(error) => return Err(json_input::explain(Input::Message(name), &error, "cannot be read")),
     }
     Ok(())
 }

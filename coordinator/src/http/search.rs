@@ -19,6 +19,7 @@ use super::endpoint::{BodyKind, Endpoint, schema_properties};
 use super::facets::JsonFacet;
 use super::gateway::RestCall;
 use super::images::decode_base64;
+use super::json_input::{self, Input};
 use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, check_json_complexity, repeated_parameter_error};
 use super::response::RestResult;
 
@@ -159,7 +160,7 @@ fn parse_objects<T: DeserializeOwned>(
         if !text.trim_start().starts_with('{') {
             return Ok(from_shorthand(text));
         }
-        serde_json::from_str(text).map_err(|error| ApiError::invalid_field(name, format!("cannot be read: {error}")))
+        json_input::parse(Input::Parameter(name), text.as_bytes(), "cannot be read")
     };
     values.iter().map(parse).collect()
 }
@@ -290,7 +291,7 @@ impl JsonQuery {
             max_total: self.max_total.or(defaults.max_total),
             explain: self.explain || defaults.explain,
             include_attributes: self.include_attributes || defaults.include_attributes,
-            attribute_names: [self.attribute_names, defaults.attribute_names].concat(),
+            attribute_names: non_empty_or(self.attribute_names, defaults.attribute_names),
             include_thumbnail: self.include_thumbnail || defaults.include_thumbnail,
             page_token: self.page_token.or(defaults.page_token),
         }
@@ -371,14 +372,26 @@ impl JsonQuery {
     }
 }
 
+/// Returns the field of a [`JsonQuery`] that overrides a query parameter.
+fn body_field(parameter: &str) -> Option<&str> {
+    match parameter {
+        "field" => Some("fields"),
+        "boost" => Some("boosts"),
+        "facet" => Some("facets"),
+        // Overriding one filter with the other would return images that the client meant to exclude.
+        "filter" => None,
+        _ => Some(parameter),
+    }
+}
+
 /// Builds a search request from the query string and an optional body, which is JSON, a multipart form or an image
 /// file. Options in a JSON body override those in the query string.
 fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_parameter_names()?;
+    let rest_request = &rest_request.without_overridden_parameters(body_field)?;
     let mut json_query = JsonQuery::from_parameters(rest_request)?;
     if rest_request.is_json() {
         let body = rest_request.parse_json_body::<JsonQuery>()?;
-        // Overriding one filter with the other would return images that the client meant to exclude.
         if body.filter.is_some() && json_query.filter.is_some() {
             return Err(repeated_parameter_error("filter"));
         }

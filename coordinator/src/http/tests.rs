@@ -1,6 +1,7 @@
 //! Tests all routes against a fake gRPC service that records each request and responds with `OVERLOADED` (HTTP 429).
 
 mod every_field;
+mod json_input;
 mod playback;
 mod web_ui_types;
 
@@ -219,12 +220,14 @@ async fn images_can_be_sent_as_forms() {
 }
 
 /// Sends a REST request, and returns the gRPC message that reached the service, if any.
-async fn forwarded_message<M: prost::Message + Default>(method: &str, path: &str, body: &'static str) -> Option<M> {
+async fn forwarded_message<M: prost::Message + Default>(method: &str, path: &str, body: &str) -> Option<M> {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, request_log) = test_router(&[&key]);
     let request = Request::builder().method(method).uri(path);
     let request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.key));
-    api.oneshot(request.body(Body::from(body)).unwrap()).await.unwrap();
+    api.oneshot(request.body(Body::from(body.to_owned())).unwrap())
+        .await
+        .unwrap();
     let (_, bytes) = request_log.lock().pop()?;
     Some(M::decode(bytes.get(5..)?).unwrap())
 }
@@ -346,7 +349,7 @@ async fn errors_name_what_is_wrong_in_a_body() {
             "delete",
             &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1024)),
             400,
-            "1024",
+            "ids has too many entries; at most 1000",
         ),
         ("delete", &" ".repeat(2 << 20), 413, "body"),
     ] {

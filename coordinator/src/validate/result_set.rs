@@ -1,14 +1,13 @@
 //! Validates the options of a query that work on its result set: the total, facets and sorting.
 
 use omma_common::error::ApiError;
-use omma_common::limits::{DEFAULT_MAX_TOTAL, MAX_SEARCH_FACETS, MAX_TOTAL};
+use omma_common::limits::{DEFAULT_MAX_TOTAL, MAX_FACET_BOUNDARIES, MAX_SEARCH_FACETS, MAX_TOTAL};
 use omma_proto::v1::{Facet, OrderBy, Query};
 
 use super::{NamedLimit, attribute_name, check_entry_count, check_limit};
 
 const DEFAULT_FACET_VALUES: u32 = 10;
 const MAX_FACET_VALUES: usize = 1000;
-const MAX_FACET_BOUNDARIES: usize = 100;
 
 /// The options for a query's result set, with all defaults filled in.
 #[derive(Debug, Clone)]

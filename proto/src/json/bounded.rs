@@ -9,9 +9,25 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 /// The default limit. It is higher than the API's limits on lists and maps, so that a request that is only slightly too
 /// large reaches validation, which gives a better error message.
-const MAX_ENTRIES: usize = 1024;
+pub const MAX_ENTRIES: usize = 1024;
 /// The limit for [`labels`]. Like the default limit, it is higher than the API's limit, which is 50,000 labels.
 const MAX_LABELS: usize = 64 * 1024;
+
+/// Precedes the limit in the message of [`too_many_entries`].
+const LIMIT_PREFIX: &str = "the number of entries exceeds ";
+
+/// Returns the error for a list, a map or a filter with more than `limit` entries.
+pub(super) fn too_many_entries<E: Error>(limit: usize) -> E {
+    E::custom(format_args!("{LIMIT_PREFIX}{limit}"))
+}
+
+/// Returns the limit that a list, a map or a filter has exceeded, if that is the cause of a deserialization `error`.
+pub fn exceeded_limit(error: &impl Error) -> Option<usize> {
+    // A serde error carries nothing but its message.
+    let message = error.to_string();
+    let (_, rest) = message.rsplit_once(LIMIT_PREFIX)?;
+    rest.split(' ').next()?.parse().ok()
+}
 
 /// Deserializes a list with the default limit.
 pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
@@ -48,7 +64,7 @@ impl<'de, T: Deserialize<'de>, const MAX_LEN: usize> Visitor<'de> for BoundedLis
         let mut items = Vec::new();
         while let Some(item) = list.next_element()? {
             if items.len() == MAX_LEN {
-                return Err(A::Error::invalid_length(MAX_LEN + 1, &self));
+                return Err(too_many_entries(MAX_LEN));
             }
             items.push(item);
         }
@@ -73,7 +89,7 @@ impl<'de, T: Deserialize<'de>, const MAX_LEN: usize> Visitor<'de> for BoundedMap
                 .map_err(|error| A::Error::custom(format!("in \"{name:.64}\": {error}")))?;
             entries.insert(name, value);
             if entries.len() > MAX_LEN {
-                return Err(A::Error::invalid_length(entries.len(), &self));
+                return Err(too_many_entries(MAX_LEN));
             }
         }
         Ok(entries)

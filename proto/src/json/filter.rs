@@ -11,12 +11,13 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::attribute::AttributeVisitor;
+use super::bounded::too_many_entries;
 use crate::v1::filter::Condition;
 use crate::v1::{AttributeValue, Filter, FilterList, IdCondition, ValueList};
 
 /// The maximum number of parts (conditions and values) to parse. It is higher than the API's limits, so that a filter
 /// that is only slightly too large reaches validation, which gives a better error message.
-const MAX_PARTS: usize = 1 << 14;
+pub const MAX_PARTS: usize = 1 << 14;
 const EXPECTED_SYNTAX: &str =
     "a filter: a string, or an object with one of text (and parameters), ids, all_of, any_of and not";
 
@@ -108,9 +109,7 @@ impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for CountingSeed<'_, V> {
         let count = counter.get() + 1;
         counter.set(count);
         if count > MAX_PARTS {
-            return Err(D::Error::custom(format!(
-                "a filter has more than {MAX_PARTS} parts and values"
-            )));
+            return Err(too_many_entries(MAX_PARTS));
         }
         deserializer.deserialize_any(visitor)
     }

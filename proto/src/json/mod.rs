@@ -13,8 +13,9 @@ mod scalars;
 use std::collections::BTreeMap;
 
 pub use attribute::{TypesByName, attributes};
-pub use bounded::{labels, list, list_of, map};
+pub use bounded::{MAX_ENTRIES, exceeded_limit, labels, list, list_of, map};
 pub use failure::{Failure, FieldFailure};
+pub use filter::MAX_PARTS as MAX_FILTER_PARTS;
 pub use scalars::{Base64, Decimal, EnumName, EnumNames, Hex, Seconds, Time};
 use schemars::JsonSchema;
 use serde::de::Error;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
-use omma_common::limits::MAX_PAGE_BYTES;
+use omma_common::limits::{MAX_COUNTED_ATTRIBUTES, MAX_PAGE_BYTES};
 use omma_common::schema::image::ImageSelection;
 use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
@@ -19,8 +19,6 @@ use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::{self, filter};
 
-/// The maximum number of attributes whose values one request can count.
-const MAX_COUNTED_ATTRIBUTES: usize = 16;
 /// The default for `max_values`, the number of distinct values that are returned for each attribute.
 const DEFAULT_MAX_VALUES: usize = 100;
 /// The highest `max_values` that a request may set.
