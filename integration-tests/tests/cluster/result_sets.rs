@@ -3,6 +3,7 @@
 mod catalog;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -35,7 +36,8 @@ async fn boosts_facets_and_sorting_agree_with_brute_force() -> Result<()> {
         for (group_size, max_total) in [(None, 1000), (Some(1), 1000), (Some(2), 25), (None, 3)] {
             let query = boosted_query(&embedding, group_size, max_total)?;
             let expected = catalog::expected_hits(&items, &embedding, group_size);
-            check_query(&omma, query, &embedding, &expected)
+            let ungrouped = catalog::expected_hits(&items, &embedding, None);
+            check_query(&omma, query, &embedding, &expected, &ungrouped)
                 .await
                 .with_context(|| format!("{groups} groups, group size {group_size:?}, max_total {max_total}"))?;
         }
@@ -107,8 +109,15 @@ fn boosted_query(embedding: &[f32], group_size: Option<u32>, max_total: u32) -> 
     })
 }
 
-/// Checks a query as it is, with facets, and sorted in both directions. `expected` has all of its hits, best first.
-async fn check_query(omma: &Omma, mut query: Query, embedding: &[f32], expected: &[&Item]) -> Result<()> {
+/// Checks a query as it is, with facets, and sorted in both directions. `expected` has all of its hits, best first, and
+/// `ungrouped` those that it would have without `group_by`.
+async fn check_query(
+    omma: &Omma,
+    mut query: Query,
+    embedding: &[f32],
+    expected: &[&Item],
+    ungrouped: &[&Item],
+) -> Result<()> {
     let top_ten = omma
         .search(COLLECTION, query.clone(), &SearchOptions::default())
         .await?;
@@ -130,7 +139,12 @@ async fn check_query(omma: &Omma, mut query: Query, embedding: &[f32], expected:
     let ranked = read_all_pages(omma, query.clone()).await?;
     ensure!(ranked.total == total, "{:?} instead of {total:?}", ranked.total);
     check_hits(&ranked.hits, expected, embedding)?;
-    check_facets(&ranked, &result_set)?;
+    let counted_items = if result_set.len() < expected.len() {
+        &result_set
+    } else {
+        ungrouped
+    };
+    check_facets(&ranked, counted_items, query.group_by.as_ref())?;
 
     for (descending, sign) in [(false, 1), (true, -1)] {
         query.order_by = Some(OrderBy {
@@ -187,8 +201,15 @@ fn check_hits(hits: &[Hit], expected: &[&Item], embedding: &[f32]) -> Result<()>
     Ok(())
 }
 
-fn check_facets(response: &SearchResponse, items: &[&Item]) -> Result<()> {
-    let count = |matches: &dyn Fn(&Item) -> bool| items.iter().filter(|item| matches(item)).count() as u32;
+fn check_facets(response: &SearchResponse, items: &[&Item], group_by: Option<&GroupBy>) -> Result<()> {
+    let group_size = group_by.map_or(u32::MAX, |group_by| group_by.max_hits);
+    let count = |matches: &dyn Fn(&Item) -> bool| {
+        let mut counts = BTreeMap::<i64, u32>::new();
+        for item in items.iter().filter(|item| matches(item)) {
+            *counts.entry(item.product).or_default() += 1;
+        }
+        counts.into_values().map(|count| count.min(group_size)).sum::<u32>()
+    };
     let brands = (0..7).map(|n| format!("brand {n}"));
     let sizes = (16_u8..22).map(|n| f64::from(n) / 2.0);
     let expected_values = [

@@ -11,55 +11,101 @@ use prost_types::Timestamp;
 
 use crate::reads::pages::truncate_to_fit;
 
-/// Computes a validated facet. `values` has one entry for each hit with the attribute. The least frequent values are
-/// omitted if they do not fit into `max_bytes`.
-pub(super) fn count(facet: &Facet, values: &[&AttributeValue], max_bytes: usize) -> FacetCounts {
-    let numbers = || {
-        values
-            .iter()
-            .flat_map(|value| scalars(value))
-            .filter_map(Scalar::to_number)
-    };
+/// The maximum size of the facet values in one response. Each facet gets an equal share.
+pub(super) const MAX_FACET_BYTES: usize = 1 << 20;
+
+/// Computes a validated facet. `values` has the attribute of each image, which has no kind if it is absent.
+///
+/// `count_hits` returns the count of a value or range, given the ascending positions of the images that have it. The
+/// least frequent values are omitted if they do not fit into `max_bytes`.
+pub(super) fn count(
+    facet: &Facet,
+    values: &[AttributeValue],
+    max_bytes: usize,
+    count_hits: impl Fn(&[usize]) -> usize,
+) -> FacetCounts {
+    let (min, max) = number_bounds(values);
     let mut result = FacetCounts {
         attribute: facet.attribute.clone(),
-        min: numbers().reduce(f64::min),
-        max: numbers().reduce(f64::max),
+        min,
+        max,
         ..FacetCounts::default()
     };
 
     if facet.boundaries.is_empty() {
-        let counters = count_values(values);
-        result.values = most_frequent(&counters, facet.max_values as usize);
-        result.truncated = truncate_to_fit(&mut result.values, max_bytes) || result.values.len() < counters.len();
+        let counts: Vec<_> = positions_by_value(values)
+            .into_iter()
+            .map(|(scalar, positions)| (scalar, count_hits(&positions) as u32))
+            .filter(|(_, count)| *count > 0)
+            .collect();
+        result.values = most_frequent(&counts, facet.max_values as usize);
+        result.truncated = truncate_to_fit(&mut result.values, max_bytes) || result.values.len() < counts.len();
     } else {
-        result.ranges = count_ranges(values, &facet.boundaries);
+        let ranges = positions_by_range(values, &facet.boundaries).into_iter().enumerate();
+        let to_range = |(range, positions): (usize, Vec<usize>)| FacetRange {
+            at_least: facet.boundaries[..range].last().copied(),
+            less_than: facet.boundaries.get(range).copied(),
+            count: count_hits(&positions) as u32,
+        };
+        result.ranges = ranges.map(to_range).collect();
     }
     result
 }
 
-fn count_values<'a>(values: &[&'a AttributeValue]) -> HashMap<Scalar<'a>, HitCounter> {
-    let mut counters: HashMap<Scalar<'a>, HitCounter> = HashMap::new();
-    for (hit, value) in values.iter().enumerate() {
+/// Returns the lists of positions that [`count`] passes to its `count_hits`.
+pub(super) fn buckets(facet: &Facet, values: &[AttributeValue]) -> Vec<Vec<usize>> {
+    if facet.boundaries.is_empty() {
+        positions_by_value(values).into_values().collect()
+    } else {
+        positions_by_range(values, &facet.boundaries)
+    }
+}
+
+/// Returns the lowest and the highest number among `values`.
+pub(super) fn number_bounds(values: &[AttributeValue]) -> (Option<f64>, Option<f64>) {
+    let numbers = || values.iter().flat_map(scalars).filter_map(Scalar::to_number);
+    (numbers().reduce(f64::min), numbers().reduce(f64::max))
+}
+
+fn positions_by_value(values: &[AttributeValue]) -> HashMap<Scalar<'_>, Vec<usize>> {
+    let mut positions: HashMap<Scalar<'_>, Vec<usize>> = HashMap::new();
+    for (position, value) in values.iter().enumerate() {
         for scalar in scalars(value) {
-            counters.entry(scalar).or_default().add(hit);
+            push_once(positions.entry(scalar).or_default(), position);
         }
     }
-    counters
+    positions
+}
+
+fn positions_by_range(values: &[AttributeValue], boundaries: &[f64]) -> Vec<Vec<usize>> {
+    let mut positions = vec![Vec::new(); boundaries.len() + 1];
+    for (position, value) in values.iter().enumerate() {
+        for range in scalars(value).filter_map(|scalar| scalar.range(boundaries)) {
+            push_once(&mut positions[range], position);
+        }
+    }
+    positions
+}
+
+/// Appends a position to an ascending list, unless an earlier member of the same image's list has already added it.
+fn push_once(positions: &mut Vec<usize>, position: usize) {
+    if positions.last() != Some(&position) {
+        positions.push(position);
+    }
 }
 
 /// Returns the top `limit` values, by descending count and then by value.
-fn most_frequent(counters: &HashMap<Scalar<'_>, HitCounter>, limit: usize) -> Vec<FacetValue> {
+fn most_frequent(counts: &[(Scalar<'_>, u32)], limit: usize) -> Vec<FacetValue> {
     let mut top_values = BinaryHeap::new();
-    for (scalar, counter) in counters {
+    for (scalar, count) in counts {
         // Most values are too rare, and need no sort key.
-        let is_too_rare = |(Reverse(last_count), ..): &(Reverse<u32>, _, _)| counter.count < *last_count;
+        let is_too_rare = |(Reverse(last_count), ..): &(Reverse<u32>, _, _)| count < last_count;
         if top_values.len() == limit && top_values.peek().is_some_and(is_too_rare) {
             continue;
         }
 
-        // The sort key covers only the start of a long string, so the scalar itself breaks the remaining ties.
         let sort_key = sort_value(&scalar.to_value(), Direction::Ascending);
-        let entry = (Reverse(counter.count), sort_key, *scalar);
+        let entry = (Reverse(*count), sort_key, *scalar);
         if top_values.len() < limit {
             top_values.push(entry);
         } else if let Some(mut last) = top_values.peek_mut()
@@ -77,42 +123,6 @@ fn most_frequent(counters: &HashMap<Scalar<'_>, HitCounter>, limit: usize) -> Ve
             count,
         })
         .collect()
-}
-
-fn count_ranges(values: &[&AttributeValue], boundaries: &[f64]) -> Vec<FacetRange> {
-    let mut counters = vec![HitCounter::default(); boundaries.len() + 1];
-    for (hit, value) in values.iter().enumerate() {
-        for number in scalars(value).filter_map(Scalar::to_number) {
-            let range = boundaries.partition_point(|boundary| *boundary <= number);
-            counters[range].add(hit);
-        }
-    }
-
-    counters
-        .iter()
-        .enumerate()
-        .map(|(range, counter)| FacetRange {
-            at_least: boundaries[..range].last().copied(),
-            less_than: boundaries.get(range).copied(),
-            count: counter.count,
-        })
-        .collect()
-}
-
-/// Counts distinct hits, which must be added in order.
-#[derive(Clone, Copy, Default)]
-struct HitCounter {
-    count: u32,
-    last_hit: Option<usize>,
-}
-
-impl HitCounter {
-    fn add(&mut self, hit: usize) {
-        if self.last_hit != Some(hit) {
-            self.last_hit = Some(hit);
-            self.count += 1;
-        }
-    }
 }
 
 /// A single value or a member of a list, as a hash key that needs no allocation.
@@ -142,6 +152,16 @@ impl Scalar<'_> {
             Self::Float(bits) => Some(f64::from_bits(bits)),
             Self::Time(..) | Self::String(_) | Self::Bool(_) => None,
         }
+    }
+
+    /// Returns the position of the range that contains this number. Like a filter, it does not round large integers.
+    fn range(self, boundaries: &[f64]) -> Option<usize> {
+        let number = self.to_number()?;
+        let is_reached = |boundary: &f64| match self {
+            Self::Integer(exact) if *boundary == number => *boundary as i128 <= i128::from(exact),
+            _ => *boundary <= number,
+        };
+        Some(boundaries.partition_point(is_reached))
     }
 
     fn to_value(self) -> AttributeValue {
@@ -188,7 +208,7 @@ mod tests {
             numbers([10.0, 9.0, 9.5, 9.0]),
             strings(["9", "9"]),
         ];
-        count(&facet, &values.each_ref(), max_bytes)
+        count(&facet, &values, max_bytes, <[usize]>::len)
     }
 
     #[test]
@@ -213,6 +233,13 @@ mod tests {
             { "at_least": 10.0, "count": 1 },
         ]);
         assert_eq!(json!(count_sizes(1, &[9.0, 10.0], usize::MAX).ranges), expected);
+    }
+
+    #[test]
+    fn a_large_integer_is_not_rounded_into_the_next_range() {
+        let boundary = (1_i64 << 53) + 4;
+        let values = [integer(boundary - 1), integer(boundary)];
+        assert_eq!(positions_by_range(&values, &[boundary as f64]), [[0], [1]]);
     }
 
     #[test]

@@ -6,9 +6,13 @@
 //!
 //! The first page usually consists of the top hits. The first phase then returns these in full, and the second phase
 //! sends no request.
+//!
+//! If the search hides or merges images, its hits do not suffice for the facets, and [`recount`] retrieves more.
 
+mod candidates;
 mod crowding;
 mod facets;
+mod recount;
 mod summaries;
 
 use std::collections::HashMap;
@@ -93,7 +97,10 @@ async fn select_page(ranker: &mut Ranker<'_>, plan: &Plan, set_plan: &ResultSetP
         collapse: plan.query.collapse.clone(),
     };
     let summary_plan = build_summary_plan(plan, set_plan, request.candidate_count);
-    let mut ranking = ranker.rank(&summary_plan).await?;
+    let attributes = summary_plan.query.summaries.clone().unwrap_or_default().attributes;
+    let ranking = ranker.retrieve(&summary_plan, summary_plan.first_retrieval()).await?;
+    let needs_recount = !set_plan.options.facets.is_empty() && may_omit_images(plan, set_plan, &ranking, &attributes)?;
+    let mut ranking = ranker.finish(&summary_plan, ranking).await?;
     let full_hits = std::mem::take(&mut ranking.extra_candidates);
     ranker.options = ranker.options.without_attributes();
     if set_plan.stages.verify.is_some() {
@@ -101,7 +108,12 @@ async fn select_page(ranker: &mut Ranker<'_>, plan: &Plan, set_plan: &ResultSetP
         ranking = prepend_verified_hits(&mut ranker, &summary_plan.query, verified, ranking.hits).await?;
     }
 
-    let attributes = summary_plan.query.summaries.clone().unwrap_or_default().attributes;
+    let mut verified = Ranking {
+        verified_ids: ranking.verified_ids.clone(),
+        ..Ranking::default()
+    };
+    verified.hits = ranking.hits.iter().take(verified.verified_ids.len()).cloned().collect();
+
     let mut is_truncated = false;
     if let Some(stage) = &set_plan.merge_moments {
         is_truncated = cap_frames(&mut ranker, summary_plan, &mut ranking.hits).await?;
@@ -112,12 +124,37 @@ async fn select_page(ranker: &mut Ranker<'_>, plan: &Plan, set_plan: &ResultSetP
     }
 
     let hits = std::mem::take(&mut ranking.hits);
-    let (hits, overview) = count_and_sort(&mut ranker, set_plan, hits, attributes, is_truncated, request).await?;
+    let (hits, mut overview) = count_and_sort(&mut ranker, set_plan, hits, attributes, is_truncated, request).await?;
+
+    // A search for moments that has found a frame is repeated with its other plan, which computes the facets.
+    let is_repeated = plan.moments.is_some() && set_plan.merge_moments.is_none() && overview.has_frames;
+    if needs_recount && !is_repeated && overview.has_uncapped_facets() {
+        overview.apply_recount(Box::pin(recount::count_facets(&mut ranker, plan, set_plan, verified)).await?);
+    }
     Ok(SelectedPage {
         summaries: Ranking { hits, ..ranking },
         full_hits,
         overview,
     })
+}
+
+/// Whether some images that match the query may be missing from the result set because they are merged or hidden.
+/// `first_retrieval` has the summaries before any stage has run, and their values belong to `attributes`.
+fn may_omit_images(
+    plan: &Plan,
+    set_plan: &ResultSetPlan,
+    first_retrieval: &Ranking,
+    attributes: &[String],
+) -> Result<bool, ApiError> {
+    if plan.query.collapse.is_some() || set_plan.merge_moments.is_some() {
+        return Ok(!first_retrieval.hits.is_empty());
+    }
+    for hit in &first_retrieval.hits {
+        if candidates::kept_copy_key(hit, attributes)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Limits `hits` to the size of the result set, before their frames are merged into moments. Returns whether more hits

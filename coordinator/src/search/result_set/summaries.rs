@@ -11,15 +11,13 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts, OrderBy, Total};
 use prost::Message;
 
-use super::facets;
+use super::facets::{self, MAX_FACET_BYTES};
 use crate::search::page::PlanResult;
 use crate::search::stages::has_frames;
 use crate::validate::ResultSetOptions;
 
-/// The maximum size of the facet values in one response. Each facet gets an equal share.
-const MAX_FACET_BYTES: usize = 1 << 20;
 /// The memory for one member of a decoded list: its allocation, and its entry in the hash table of a facet.
-const BYTES_PER_LIST_MEMBER: usize = 96;
+const BYTES_PER_LIST_MEMBER: usize = 144;
 
 /// The summaries of a query's best hits.
 pub(super) struct ResultSet {
@@ -59,6 +57,19 @@ pub(in crate::search) struct Overview {
 }
 
 impl Overview {
+    /// Whether there are facets, and they claim to be complete.
+    pub(super) fn has_uncapped_facets(&self) -> bool {
+        !self.facets.is_empty() && self.total.is_some_and(|total| !total.capped)
+    }
+
+    /// Replaces the facets with those of a recount. If that has given up, reports the counts as capped instead.
+    pub(super) fn apply_recount(&mut self, facets: Option<Vec<FacetCounts>>) {
+        match facets {
+            Some(facets) => self.facets = facets,
+            None => self.total.get_or_insert_default().capped = true,
+        }
+    }
+
     pub(in crate::search) fn add_to(self, result: &mut PlanResult) {
         result.response.total = self.total;
         result.response.facets = self.facets;
@@ -93,15 +104,7 @@ impl ResultSet {
 
     /// Estimates the memory for the decoded values and for counting them.
     pub(super) fn decoded_bytes(&self) -> usize {
-        let member_count = |value: &AttributeValue| match &value.kind {
-            Some(Kind::StringListValue(list)) => list.values.len(),
-            Some(Kind::NumberListValue(list)) => list.values.len(),
-            _ => 0,
-        };
-        let value_bytes = |value: &AttributeValue| {
-            size_of::<AttributeValue>() + value.encoded_len() + member_count(value) * BYTES_PER_LIST_MEMBER
-        };
-        self.columns.values().flatten().map(value_bytes).sum()
+        self.columns.values().flatten().map(decoded_bytes).sum()
     }
 
     /// Returns the candidates for the requested page in order, and the total and facets.
@@ -137,8 +140,10 @@ impl ResultSet {
     fn count(&self) -> Overview {
         let options = &self.options;
         let max_bytes = MAX_FACET_BYTES / options.facets.len().max(1);
-        let count_facet = |facet: &Facet| facets::count(facet, &self.values(&facet.attribute), max_bytes);
-        let is_absent = |name: &&String| !self.hits.is_empty() && self.values(name).is_empty();
+        let count_facet =
+            |facet: &Facet| facets::count(facet, self.column(&facet.attribute), max_bytes, <[usize]>::len);
+        let is_absent =
+            |name: &&String| !self.hits.is_empty() && self.column(name).iter().all(|value| value.kind.is_none());
         Overview {
             total: Some(Total {
                 count: self.capped_hits().len() as u32,
@@ -172,12 +177,20 @@ impl ResultSet {
     fn column(&self, attribute: &str) -> &[AttributeValue] {
         self.columns.get(attribute).map_or(&[], Vec::as_slice)
     }
+}
 
-    /// Returns the value of each hit that has `attribute`.
-    fn values(&self, attribute: &str) -> Vec<&AttributeValue> {
-        let values = self.column(attribute).iter();
-        values.filter(|value| value.kind.is_some()).collect()
+/// Returns the length of a list, or 0 for any other value.
+pub(super) fn member_count(value: &AttributeValue) -> usize {
+    match &value.kind {
+        Some(Kind::StringListValue(list)) => list.values.len(),
+        Some(Kind::NumberListValue(list)) => list.values.len(),
+        _ => 0,
     }
+}
+
+/// Estimates the memory for a decoded value and for counting it.
+pub(super) fn decoded_bytes(value: &AttributeValue) -> usize {
+    size_of::<AttributeValue>() + value.encoded_len() + member_count(value) * BYTES_PER_LIST_MEMBER
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod backups;
 mod content;
+mod facet_counts;
 mod field_kinds;
 mod hidden_copies;
 mod hiding;

@@ -22,7 +22,7 @@ const SECONDS_PER_DAY: i64 = 86_400;
 pub(super) struct Item {
     pub(super) id: String,
     embedding: Vec<f32>,
-    product: i64,
+    pub(super) product: i64,
     pub(super) brand: String,
     pub(super) sizes: [f64; 2],
     pub(super) price: Option<i64>,

@@ -84,6 +84,22 @@ impl MergeMoments {
         context.run_blocking(merge).await?
     }
 
+    /// Returns a function that merges a subset of `hits`, given as their positions, as if there were no other hits. It
+    /// removes the frames that are not the best of their moments.
+    pub(in crate::search) fn for_subsets(self, hits: &[GroupHit]) -> Result<impl Fn(&mut Vec<usize>), ApiError> {
+        let frames = hits
+            .iter()
+            .enumerate()
+            .map(|(rank, hit)| Frame::from_summary(rank, hit));
+        let frames = frames.collect::<Result<Vec<_>, _>>()?;
+        Ok(move |ranks: &mut Vec<usize>| {
+            let subset = ranks.iter().filter_map(|rank| frames[*rank]).collect();
+            let segments = segments::split(subset, self.tolerance);
+            let best_ranks: HashSet<usize> = segments.iter().map(|segment| segment.best.rank).collect();
+            ranks.retain(|rank| frames[*rank].is_none() || best_ranks.contains(rank));
+        })
+    }
+
     /// Keeps only the best frame of each moment. Returns the IDs of the best frames whose moments an earlier page has
     /// returned. Any frame in `previous_ids` counts, because a write may have changed a moment's best frame.
     fn merge(self, ranking: &mut Ranking, previous_ids: &PreviousPageIds) -> Result<HashSet<String>, ApiError> {
