@@ -87,8 +87,10 @@ type CountOptions struct {
 type ValueCounts struct {
 	// Values is ordered by descending count.
 	Values []FacetValue
-	// Truncated reports whether less frequent values were omitted. The counts may then be too low.
+	// Truncated reports whether less frequent values were omitted.
 	Truncated bool
+	// RankingUncertain reports whether an omitted value may be more frequent than one in Values. The counts are exact.
+	RankingUncertain bool
 	Warnings
 }
 
@@ -112,7 +114,11 @@ func (c *Collection) CountBy(ctx context.Context, attribute string, options Coun
 		return ValueCounts{}, missingResultError()
 	}
 
-	counts := ValueCounts{Truncated: response.Attributes[0].Truncated, Warnings: decodeWarnings(response)}
+	counts := ValueCounts{
+		Truncated:        response.Attributes[0].Truncated,
+		RankingUncertain: response.Attributes[0].RankingUncertain,
+		Warnings:         decodeWarnings(response),
+	}
 	for _, v := range response.Attributes[0].Values {
 		counts.Values = append(counts.Values, FacetValue{Value: decodeValue(v.Value), Count: int64(v.ImageCount)})
 	}

@@ -1,5 +1,6 @@
 //! The keys under which attributes are indexed and compared, and a tie-breaking order for facet counts.
 
+use bytes::Bytes;
 use omma_proto::attributes::{exact_integer, number, string};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
@@ -48,34 +49,52 @@ pub fn string_digest(text: &str) -> StringDigest {
     digest
 }
 
-/// The sort key that breaks ties between facet values with equal counts. If a response cannot hold all of them, the
-/// values with the smallest keys are kept. Each shard truncates its own counts before the coordinator merges them, so
-/// all of them must use the same order to keep the same values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TieBreak {
-    /// A bool.
-    Bool(bool),
-    /// An integer, or a float that equals one.
-    Integer(i64),
-    /// The bits of a float that is not an integer.
-    Float(u64),
-    /// Seconds and nanoseconds since 1970.
-    Time(i64, i32),
-    /// A string's digest. A shard's in-memory index identifies strings by their digests, so comparing the strings
-    /// themselves would require reading them from disk.
-    String(StringDigest),
-    /// An absent value, or a list. A list is never a facet value, because each of its members is counted separately.
-    Other,
-}
+/// Identifies a counted value in 17 bytes, and breaks ties between values with equal counts: if a response cannot hold
+/// all of them, those with the smallest keys are kept. Each shard truncates its own counts before the coordinator
+/// merges them, so all of them must use the same order.
+///
+/// The first byte is the type. An integer and a float that equals it have the same key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CountKey([u8; 17]);
 
-/// Returns the sort key of a value among equally frequent values.
-pub fn tie_break(value: &AttributeValue) -> TieBreak {
-    match &value.kind {
-        Some(Kind::BoolValue(value)) => TieBreak::Bool(*value),
-        Some(Kind::IntegerValue(n)) => TieBreak::Integer(*n),
-        Some(Kind::FloatValue(x)) => exact_integer(*x).map_or(TieBreak::Float(x.to_bits()), TieBreak::Integer),
-        Some(Kind::TimestampValue(time)) => TieBreak::Time(time.seconds, time.nanos),
-        Some(Kind::StringValue(text)) => TieBreak::String(string_digest(text)),
-        Some(Kind::StringListValue(_) | Kind::NumberListValue(_)) | None => TieBreak::Other,
+impl CountKey {
+    /// Returns the key of a single value. A list is never counted as a whole, so all lists have the same key.
+    pub fn new(value: &AttributeValue) -> Self {
+        let ordered = |n: i64| u128::from(n.abs_diff(i64::MIN));
+        match &value.kind {
+            Some(Kind::BoolValue(flag)) => Self::from_parts(0, u128::from(*flag)),
+            Some(Kind::IntegerValue(n)) => Self::from_parts(1, ordered(*n)),
+            Some(Kind::FloatValue(x)) => match exact_integer(*x) {
+                Some(n) => Self::from_parts(1, ordered(n)),
+                None => Self::from_parts(2, x.to_bits().into()),
+            },
+            Some(Kind::TimestampValue(time)) => {
+                Self::from_parts(3, ordered(time.seconds) << u64::BITS | ordered(time.nanos.into()))
+            }
+            Some(Kind::StringValue(text)) => Self::from_digest(string_digest(text)),
+            Some(Kind::StringListValue(_) | Kind::NumberListValue(_)) | None => Self::from_parts(5, 0),
+        }
+    }
+
+    /// Returns the key of the string with this digest. A shard's in-memory index identifies strings by their digests,
+    /// so comparing the strings themselves would require reading them from disk.
+    pub fn from_digest(digest: StringDigest) -> Self {
+        Self::from_parts(4, u128::from_be_bytes(digest))
+    }
+
+    fn from_parts(type_tag: u8, value: u128) -> Self {
+        let mut bytes = [type_tag; 17];
+        bytes[1..].copy_from_slice(&value.to_be_bytes());
+        Self(bytes)
+    }
+
+    /// Concatenates keys for a message.
+    pub fn concat(keys: impl IntoIterator<Item = Self>) -> Bytes {
+        keys.into_iter().flat_map(|key| key.0).collect()
+    }
+
+    /// Inverts [`CountKey::concat`].
+    pub fn split(bytes: &[u8]) -> impl Iterator<Item = Self> {
+        bytes.as_chunks().0.iter().copied().map(Self)
     }
 }

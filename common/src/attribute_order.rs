@@ -1,15 +1,13 @@
 //! The order of attribute values in sorted lists and search results.
 //!
 //! Numbers come first, followed by timestamps, strings and booleans. Integers and floats are compared by their exact
-//! values, and strings by the code points in their first [`MAX_PREFIX_BYTES`] bytes.
+//! values, and strings by their code points.
 //!
 //! A value is encoded as a *sort value*: bytes that compare in the requested order. No sort value is a prefix of
 //! another, so a tie-breaker such as an ID can be appended.
 
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
-
-use crate::limits::MAX_PREFIX_BYTES;
 
 /// A sort value that comes after all others, in both directions.
 pub const LAST_SORT_VALUE: [u8; 1] = [u8::MAX];
@@ -46,7 +44,7 @@ pub enum Sortable<'a> {
     Float(f64),
     /// Seconds and nanoseconds since 1970.
     Timestamp(i64, i32),
-    /// The UTF-8 bytes of a string. Everything after the first [`MAX_PREFIX_BYTES`] is ignored.
+    /// The UTF-8 bytes of a string.
     String(&'a [u8]),
     /// A boolean. `false` is less than `true`.
     Bool(bool),
@@ -64,7 +62,7 @@ impl Sortable<'_> {
             Self::Timestamp(seconds, nanos) => encode_pair(TIMESTAMP_TAG, (seconds as u64) ^ SIGN_BIT, nanos as u32),
             Self::String(text) => {
                 // UTF-8 never contains 0xFF, so adding 1 keeps the order, and frees 0 for the terminator.
-                let shifted = text.iter().take(MAX_PREFIX_BYTES).map(|byte| byte.saturating_add(1));
+                let shifted = text.iter().map(|byte| byte.saturating_add(1));
                 [STRING_TAG].into_iter().chain(shifted).chain([0]).collect()
             }
             Self::Bool(flag) => vec![BOOL_TAG, u8::from(flag)],
@@ -77,6 +75,14 @@ impl Sortable<'_> {
         }
         bytes
     }
+}
+
+/// Returns the bytes with which the sort value of every string that begins with `prefix` begins.
+pub fn string_prefix_sort_value(prefix: &[u8], direction: Direction) -> Vec<u8> {
+    let mut bytes = Sortable::String(prefix).encode(direction);
+    // Remove the terminator.
+    bytes.pop();
+    bytes
 }
 
 /// Returns the sort value of an attribute. A list is sorted by the member that comes first in `direction`. Returns
@@ -134,6 +140,7 @@ mod tests {
         values.extend([float(2f64.powi(53)), integer((1 << 53) + 1), integer(i64::MAX)]);
         values.extend(["1969-12-31", "2026-01-01"].map(|date| timestamp(date.parse().unwrap())));
         values.extend(["", "\0", "Z", "a", "a\0", "a b", "ab", "é"].map(string));
+        values.extend(["", "a", "b"].map(|end| string("é".repeat(1000) + end)));
         values.extend([false, true].map(boolean));
 
         for direction in [Ascending, Descending] {
@@ -147,10 +154,8 @@ mod tests {
 
     #[test]
     fn equivalent_values_tie() {
-        let long = |end: &str| string(format!("{}{end}", "x".repeat(MAX_PREFIX_BYTES)));
         for (a, b, direction) in [
             (integer(0), float(-0.0), Ascending),
-            (long("a"), long("b"), Ascending),
             (numbers([40.0, 38.0]), integer(38), Ascending),
             (numbers([38.0, 40.0]), integer(40), Descending),
             (strings(["a", "b"]), string("b"), Descending),

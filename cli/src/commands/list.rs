@@ -176,6 +176,12 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
     for facet in counts.attributes.iter().filter(|facet| facet.truncated) {
         let attribute = &facet.attribute;
         let value_count = facet.values.len();
+        if facet.ranking_uncertain {
+            print_note(format!(
+                "omma: {attribute} has too many values to compare them all; one that is not shown may be more frequent"
+            ));
+            continue;
+        }
         let hint = if value_count < MAX_FACET_VALUES as usize {
             format!(" (-n {MAX_FACET_VALUES} shows more)")
         } else {

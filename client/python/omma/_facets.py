@@ -86,6 +86,8 @@ class FacetCounts(list[tuple[Value | FacetRange, int]]):
 
     truncated: bool = False
     """Whether less frequent values were omitted because of the limit."""
+    ranking_uncertain: bool = False
+    """Whether an omitted value may be more frequent than a returned one. The counts are still exact."""
     min: float | None = None
     """For a search, the lowest number among the hits' values."""
     max: float | None = None
@@ -102,6 +104,7 @@ class FacetCounts(list[tuple[Value | FacetRange, int]]):
     def _from_proto(counts: pb.AttributeCounts) -> FacetCounts:
         facet = FacetCounts((value_from_proto(count.value), count.image_count) for count in counts.values)
         facet.truncated = counts.truncated
+        facet.ranking_uncertain = counts.ranking_uncertain
         return facet
 
     @staticmethod

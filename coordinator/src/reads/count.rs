@@ -1,22 +1,27 @@
 //! Counts images, and computes facets: the number of images for each value of an attribute.
 
-use std::cmp::Reverse;
+mod top_values;
+
 use std::collections::BTreeMap;
 
-use omma_common::attribute_keys::{tie_break, value_key};
+use omma_common::attribute_keys::CountKey;
 use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::attribute_value::Kind;
 
+use self::top_values::MergedCounts;
 use super::hidden;
 use super::missing::{MissingCounts, fields_used_by};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
 use crate::scatter::read_consistency::ReadConsistency;
+
+/// The number of rarer values that one request compares, in all shard groups and attributes together. Each takes about
+/// 18 bytes in a response.
+const MAX_RARER_VALUES: usize = 200_000;
 
 /// Counts the images that match `filter`, without computing any facets.
 pub(crate) async fn count_images(
@@ -66,11 +71,7 @@ pub(crate) async fn count_by_period(
             max_values,
         )
         .await?;
-        hidden_counts.values = recount
-            .attributes
-            .into_iter()
-            .flat_map(|counts| counts.values)
-            .collect();
+        *hidden_counts = recount.attributes.into_iter().next().unwrap_or_default();
     }
     Ok(response)
 }
@@ -90,6 +91,7 @@ async fn count_in_groups(
         filter,
         attributes: attributes.to_vec(),
         period: period.into(),
+        max_rarer_values: max_rarer_values(reader.context, attributes.len()),
         ..Default::default()
     };
     let counts = reader.scatter_or_fail(&request).await?;
@@ -100,16 +102,75 @@ async fn count_in_groups(
         missing_totals.add(&group.missing_counts);
     }
     let fields = fields_used_by(reader.collection.schema(), request.filter.as_ref(), attributes);
-    let merge_attribute = |(i, name): (usize, &String)| {
-        let group_counts = counts.iter().filter_map(|count| count.attributes.get(i));
-        merge_values(name, group_counts, max_values)
-    };
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
-        attributes: attributes.iter().enumerate().map(merge_attribute).collect(),
+        attributes: Box::pin(top_values(reader, &request, counts, max_values)).await?,
         missing_counts: missing_totals.by_name(&fields),
         ..Default::default()
     })
+}
+
+/// Returns each group's share of [`MAX_RARER_VALUES`] for one attribute. A single group knows the top values by itself.
+fn max_rarer_values(context: &Context, attribute_count: usize) -> u32 {
+    let group_count = context.cluster().cached_map().map_or(1, |map| map.groups.len());
+    if group_count <= 1 {
+        return 0;
+    }
+    (MAX_RARER_VALUES / group_count / attribute_count.max(1)) as u32
+}
+
+/// Returns the most frequent values of each attribute in `request`. If the groups' `responses` do not settle them, the
+/// values in question are counted in a second round.
+async fn top_values(
+    reader: GroupReader<'_>,
+    request: &node::CountGroupRequest,
+    responses: Vec<node::CountGroupResponse>,
+    max_values: usize,
+) -> Result<Vec<pb::AttributeCounts>, ApiError> {
+    let mut merged = merge(reader.context, responses, request.attributes.len()).await?;
+    let candidates = merged.iter().map(|counts| counts.keys_to_recount(max_values));
+    let (positions, keys): (Vec<usize>, Vec<Vec<CountKey>>) =
+        candidates.enumerate().filter(|(_, keys)| !keys.is_empty()).unzip();
+
+    if !positions.is_empty() {
+        let to_message = |keys: &Vec<CountKey>| node::ValueKeys {
+            keys: CountKey::concat(keys.iter().copied()),
+        };
+        let recount_request = node::CountGroupRequest {
+            attributes: positions.iter().map(|i| request.attributes[*i].clone()).collect(),
+            only_values: keys.iter().map(to_message).collect(),
+            ..request.clone()
+        };
+        let responses = reader.scatter_or_fail(&recount_request).await?;
+        let recounts = merge(reader.context, responses, positions.len()).await?;
+        for ((position, keys), recount) in positions.into_iter().zip(keys).zip(recounts) {
+            merged[position].apply_recount(&keys, recount);
+        }
+    }
+
+    let counts = merged.into_iter().zip(&request.attributes);
+    Ok(counts.map(|(counts, name)| counts.into_top(name, max_values)).collect())
+}
+
+/// Sums the responses of all groups, for each of their attributes.
+async fn merge(
+    context: &Context,
+    responses: Vec<node::CountGroupResponse>,
+    attribute_count: usize,
+) -> Result<Vec<MergedCounts>, ApiError> {
+    let rarer_values = responses.iter().flat_map(|response| &response.rarer_values);
+    let rarer_count: usize = rarer_values.map(|values| values.image_counts.len()).sum();
+    context.memory.reserve(rarer_count * MergedCounts::BYTES_PER_VALUE)?;
+
+    let merge_all = move || {
+        let positions = 0..attribute_count;
+        positions.map(|i| MergedCounts::new(&responses, i)).collect()
+    };
+    if rarer_count == 0 {
+        Ok(merge_all())
+    } else {
+        context.run_blocking(merge_all).await
+    }
 }
 
 /// For each computed field that `filter` tests, such as tags, counts the images that have no value for that field yet.
@@ -145,94 +206,4 @@ pub(crate) async fn describe_with_counts(
         field.image_count = Some(image_count.saturating_sub(missing_counts.sum()));
     }
     Ok(description)
-}
-
-/// Sums the value counts of one attribute over all groups, and keeps the `max_values` most frequent values.
-fn merge_values<'a>(
-    name: &str,
-    group_counts: impl Iterator<Item = &'a pb::AttributeCounts>,
-    max_values: usize,
-) -> pb::AttributeCounts {
-    let mut counts = BTreeMap::<Vec<u8>, pb::ValueCount>::new();
-    let mut truncated = false;
-    for group in group_counts {
-        truncated |= group.truncated;
-        for value in &group.values {
-            let key = value.value.as_ref().map(value_key).unwrap_or_default();
-            let sum = counts.entry(key).or_insert_with(|| pb::ValueCount {
-                image_count: 0,
-                ..value.clone()
-            });
-            sum.image_count += value.image_count;
-            // 5 and 5.0 are the same value. Prefer the integer, so that the order of the groups does not matter.
-            if matches!(
-                value.value,
-                Some(pb::AttributeValue {
-                    kind: Some(Kind::IntegerValue(_))
-                })
-            ) {
-                sum.value.clone_from(&value.value);
-            }
-        }
-    }
-
-    let mut values: Vec<_> = counts.into_values().collect();
-    truncated |= values.len() > max_values;
-    // Choose the values with the same tie-breaker as the shard nodes, and then sort ties by value for display.
-    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
-    values.truncate(max_values);
-    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));
-    pb::AttributeCounts {
-        attribute: name.to_owned(),
-        values,
-        truncated,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn counts_of_groups_are_added() {
-        let value = |number| {
-            Some(pb::AttributeValue {
-                kind: Some(pb::attribute_value::Kind::IntegerValue(number)),
-            })
-        };
-        let group = |counts: &[(i64, u64)]| pb::AttributeCounts {
-            values: counts
-                .iter()
-                .map(|(number, count)| pb::ValueCount {
-                    value: value(*number),
-                    image_count: *count,
-                })
-                .collect(),
-            ..Default::default()
-        };
-        let group_counts = [group(&[(1, 5), (2, 4)]), group(&[(2, 3), (3, 1)])];
-        let merged = merge_values("a", group_counts.iter(), 2);
-        let counts: Vec<_> = merged.values.iter().map(|value| value.image_count).collect();
-        assert_eq!(
-            (merged.attribute.as_str(), counts, merged.truncated),
-            ("a", vec![7, 5], true)
-        );
-        let two = Some(pb::AttributeValue {
-            kind: Some(pb::attribute_value::Kind::FloatValue(2.0)),
-        });
-        let float = pb::AttributeCounts {
-            values: vec![pb::ValueCount {
-                value: two,
-                image_count: 1,
-            }],
-            ..Default::default()
-        };
-        let merged = merge_values("a", [float, group(&[(2, 3)])].iter(), 2);
-        assert_eq!(
-            merged.values.iter().map(|value| value.image_count).collect::<Vec<_>>(),
-            [4],
-            "2 and 2.0 must be counted together"
-        );
-        assert_eq!(merged.values[0].value, value(2));
-    }
 }

@@ -27,6 +27,8 @@ use crate::validate::{self, filter};
 
 /// The maximum number of bytes by which a value grows in the public response, where a name replaces its field ID.
 const MAX_FIELD_NAME_OVERHEAD: usize = 96;
+/// A longer sort key, which only a long string has, is shortened for the page token.
+const MAX_PLAIN_KEY_BYTES: usize = 512;
 
 /// A page of images.
 pub(crate) struct Page {
@@ -89,7 +91,9 @@ pub(crate) async fn read_page(
         filter: hidden::rewrite_filter(reader, filter, &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
-        count: page_size as u32,
+        sorts_whole_strings: true,
+        // The sort key of one more image allows shortening that of the last one.
+        count: page_size as u32 + u32::from(request.order.is_some()),
         after: start_after_key,
         field_ids: select_fields(collection.schema()),
         ..Default::default()
@@ -237,14 +241,16 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     let mut last_key = Bytes::new();
     let mut bytes = 0;
     for entry in entries {
-        bytes += entry.image.as_ref().map_or(0, response_size);
+        bytes += entry.image.as_ref().map_or(0, response_size) + entry.sort_key.len();
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
-        if is_full
-            || cutoff_key
-                .as_ref()
-                .is_some_and(|cutoff_key| entry.sort_key > *cutoff_key)
+        if cutoff_key
+            .as_ref()
+            .is_some_and(|cutoff_key| entry.sort_key > *cutoff_key)
         {
             return (images, Some(last_key));
+        }
+        if is_full {
+            return (images, Some(shorten_key(last_key, &entry.sort_key)));
         }
         last_key = entry.sort_key;
         if let Some(image) = entry.image {
@@ -253,6 +259,17 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     }
     let has_more = cutoff_key.is_some();
     (images, has_more.then_some(last_key))
+}
+
+/// Returns a key from `last_key` up to but excluding `next_key`. It is short if possible, so that a token fits into a URL.
+fn shorten_key(last_key: Bytes, next_key: &Bytes) -> Bytes {
+    let common_len = last_key.iter().zip(next_key).take_while(|(a, b)| a == b).count();
+    let separator_len = common_len + 1;
+    if last_key.len() > MAX_PLAIN_KEY_BYTES && separator_len < last_key.len().min(next_key.len()) {
+        next_key.slice(..separator_len)
+    } else {
+        last_key
+    }
 }
 
 /// Returns an upper bound on the size of a stored image in the public response.
@@ -277,6 +294,14 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[test]
+        fn a_shortened_key_separates_two_pages(keys in prop::collection::btree_set("[ab]{0,3}(x{600})?[ab]{0,3}", 2)) {
+            let keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
+            let shortened = shorten_key(keys[0].clone(), &keys[1]);
+            prop_assert!(keys[0] <= shortened && shortened < keys[1]);
+            prop_assert!(shortened.len() <= MAX_PLAIN_KEY_BYTES || keys[0][0] == keys[1][0] || keys[1].len() == 1);
+        }
+
         #[test]
         fn merged_pages_list_every_image_in_order(
             groups in prop::collection::vec(prop::collection::btree_set(0u16..500, 0..60), 1..5),

@@ -73,7 +73,7 @@ pub(crate) fn truncate_to_fit(entries: &mut Vec<impl Message>, max_bytes: usize)
 pub(crate) fn encode_token(last_key: &[u8]) -> String {
     last_key
         .iter()
-        .fold(TOKEN_PREFIX.to_owned(), |token, byte| format!("{token}{byte:02x}"))
+        .fold(TOKEN_PREFIX.to_owned(), |token, byte| token + &format!("{byte:02x}"))
 }
 
 /// Decodes a page token into the last key of the previous page. The key is empty for the first page.

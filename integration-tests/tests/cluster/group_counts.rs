@@ -23,7 +23,7 @@ const IMAGES: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds an image with a price from 0 to 2 (an integer or a float), up to three of twelve tags, and four unique codes.
-/// The codes exceed the number of distinct values that a shard group counts.
+/// The codes exceed the number of distinct values that a shard group returns in full.
 fn image(i: usize, embedding: Vec<f32>, rng: &mut StdRng) -> NewImage {
     let price = rng.random_range(0..3);
     let price = if rng.random_bool(0.97) {

@@ -17,7 +17,7 @@ use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, ListOptions};
+use crate::images::{CountOptions, Expiry, ListOptions};
 use crate::runtime::blocking;
 
 impl ShardApi {
@@ -98,6 +98,7 @@ impl GroupRead {
             filter: filter.as_ref(),
             id_prefix: &request.id_prefix,
             order: request.order.as_ref(),
+            truncates_strings: !request.sorts_whole_strings,
             after: &request.after,
             count: request.count as usize,
             fields: &request.field_ids,
@@ -130,13 +131,15 @@ impl GroupRead {
         let slots = slot_set(&request.slots);
 
         let missing_counts = self.missing_counts(&|_| true)?;
-        let counts = self.state.count_by_period(
-            self.header.collection_uid,
-            filter.as_ref(),
-            &request.attributes,
+        let options = CountOptions {
+            filter: filter.as_ref(),
+            attributes: &request.attributes,
             period,
-            Some(&slots),
-        );
+            max_rarer_values: request.max_rarer_values as usize,
+            only_values: &request.only_values,
+            slots: Some(&slots),
+        };
+        let counts = self.state.count_values(self.header.collection_uid, &options);
         let counts = CountGroupResponse {
             missing_counts,
             ..counts.map_err(|error| self.to_api_error(error))?

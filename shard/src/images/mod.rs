@@ -31,6 +31,7 @@ pub use indexes::config::IndexingConfig;
 pub(crate) use indexes::query_samples::QuerySamples;
 pub(crate) use maintenance::CompactionPermit;
 pub(crate) use maintenance::erasure::PreparedErasure;
+pub(crate) use read::count::CountOptions;
 pub use read::list::ListOptions;
 pub(crate) use read::neighbors::{KnnQuery, SearchScope, best_embedding_score};
 pub use read::recall;

@@ -1833,14 +1833,16 @@ class CountImagesResponse(_message.Message):
     def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class AttributeCounts(_message.Message):
-    __slots__ = ("attribute", "values", "truncated")
+    __slots__ = ("attribute", "values", "truncated", "ranking_uncertain")
     ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    RANKING_UNCERTAIN_FIELD_NUMBER: _ClassVar[int]
     attribute: str
     values: _containers.RepeatedCompositeFieldContainer[ValueCount]
     truncated: bool
-    def __init__(self, attribute: _Optional[str] = ..., values: _Optional[_Iterable[_Union[ValueCount, _Mapping]]] = ..., truncated: bool = ...) -> None: ...
+    ranking_uncertain: bool
+    def __init__(self, attribute: _Optional[str] = ..., values: _Optional[_Iterable[_Union[ValueCount, _Mapping]]] = ..., truncated: bool = ..., ranking_uncertain: bool = ...) -> None: ...
 
 class ValueCount(_message.Message):
     __slots__ = ("value", "image_count")

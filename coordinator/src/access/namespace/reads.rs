@@ -116,6 +116,7 @@ impl Restrict for node::ListGroupRequest {
             slots: _,
             client: _,
             skipped_by: _,
+            sorts_whole_strings: _,
         } = self;
         header.restrict(view);
         view.confine(filter);
@@ -140,6 +141,8 @@ impl Restrict for node::CountGroupRequest {
             slots: _,
             client: _,
             period: _,
+            max_rarer_values: _,
+            only_values: _,
         } = self;
         header.restrict(view);
         view.confine(filter);

@@ -28,6 +28,8 @@ pub(super) struct Column {
     pub(super) number_lists: NumberLists,
     pub(super) times: SortedValues<Time>,
     pub(super) doc_values: LazyDocValues,
+    /// The number of values that were removed since the column was built or shrunk.
+    removed_count: u64,
 }
 
 impl Column {
@@ -51,6 +53,7 @@ impl Column {
     /// `value` must be the value that was inserted for the row. This is not checked, and a different value corrupts the
     /// row's entries.
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
+        self.removed_count += 1;
         self.present.remove(row);
         self.doc_values.remove(row);
         match &value.kind {
@@ -65,8 +68,24 @@ impl Column {
         }
     }
 
-    /// Removes all values of `rows` by scanning the whole column. Returns whether any row is left.
-    pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) -> bool {
+    /// Whether the column has lost at least as many values as it holds. Copying it then costs a constant amount of work
+    /// for each removal.
+    pub(super) fn has_turned_over(&self) -> bool {
+        self.removed_count >= self.present.len()
+    }
+
+    /// Returns a copy without the memory that removed values have left allocated.
+    pub(super) fn shrunk(&mut self) -> Self {
+        self.integers.apply_tombstones();
+        self.floats.apply_tombstones();
+        self.times.apply_tombstones();
+        self.removed_count = 0;
+        // A clone has no spare capacity.
+        self.clone()
+    }
+
+    /// Removes all values of `rows` by scanning the whole column.
+    pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) {
         self.doc_values.invalidate();
         self.false_rows.remove_all(rows);
         self.true_rows.remove_all(rows);
@@ -77,7 +96,7 @@ impl Column {
             .members
             .map_rows(|row| (!rows.contains(row)).then_some(row));
         self.times.remove_all(rows);
-        self.present.remove_all(rows)
+        self.present.remove_all(rows);
     }
 
     pub(super) fn present_rows(&self) -> RoaringBitmap {
@@ -114,8 +133,8 @@ impl Column {
             | self.times.in_range(row_count, |time| compare(Scalar::Time(time)))
     }
 
-    /// Replaces each row with `row_map[row]`, and drops the rows without a mapping. Returns whether any row is left.
-    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
+    /// Replaces each row with `row_map[row]`, and drops the rows without a mapping.
+    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
         self.doc_values.invalidate();
         self.false_rows.renumber(row_map);
         self.true_rows.renumber(row_map);
@@ -124,7 +143,7 @@ impl Column {
         self.floats.renumber(row_map);
         self.number_lists.members.map_rows(|row| *row_map.get(row as usize)?);
         self.times.renumber(row_map);
-        self.present.renumber(row_map)
+        self.present.renumber(row_map);
     }
 
     /// Estimates the allocated memory.

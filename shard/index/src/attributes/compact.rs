@@ -6,8 +6,11 @@
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
 //! order.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
+use omma_common::limits::MAX_ATTRIBUTES;
 use omma_proto::v1::AttributeValue;
 use parking_lot::RwLock;
 use roaring::RoaringBitmap;
@@ -16,6 +19,11 @@ use super::{AttributeIndex, InsertionPosition, dense_row_map};
 
 /// The minimum number of removed records that triggers a compaction.
 const MIN_REMOVED_RECORDS: usize = 4096;
+/// Unused attribute names are dropped once a record was removed for every this many names. That bounds the work for
+/// each removal, and keeps the unused names below a quarter of all names.
+const NAMES_PER_REMOVAL: usize = 4 * MAX_ATTRIBUTES;
+/// The maximum number of names that are dropped while searches and writes are blocked.
+const SWEEP_BATCH_NAMES: usize = 1024;
 
 /// A change that was made during a compaction. Removals are not logged; they are found by comparing `live_rows` before
 /// and after.
@@ -36,12 +44,14 @@ pub(super) enum Change {
     AttributeDropped(String),
 }
 
-/// Drops the rows of removed records and renumbers the others, if at least half of all rows are removed.
+/// Drops the rows of removed records and renumbers the others, if at least half of all rows are removed. Otherwise,
+/// drops only the attribute names that no live record has.
 ///
 /// Call this on a background thread: it takes about half a second for a million records with five attributes. Searches
 /// and writes are blocked for at most the time it takes to copy one column.
 pub fn compact(index: &RwLock<AttributeIndex>) {
     if !index.read().is_mostly_removed() {
+        drop_unused_names(index);
         return;
     }
 
@@ -50,7 +60,7 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     let live_rows = guard.live_rows.clone();
     let keys = guard.keys.clone();
     let generation = guard.generation;
-    let names: Vec<String> = guard.columns.keys().cloned().collect();
+    let names = guard.columns.names();
     drop(guard);
 
     // Maps each old row to its new number, or to `None` if its record was removed.
@@ -69,11 +79,10 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
         ..AttributeIndex::default()
     };
     for name in names {
-        let copy = index.read().columns.get(&name).cloned();
+        let copy = index.read().columns.get(&name).map(Cow::into_owned);
         // Rows that were inserted in the meantime are not in the map, and are dropped here. The replay adds them again.
-        if let Some(mut column) = copy
-            && column.renumber(&row_map)
-        {
+        if let Some(mut column) = copy {
+            column.renumber(&row_map);
             compacted.columns.insert(name, column);
         }
     }
@@ -90,7 +99,42 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     drop(guard);
 }
 
+/// Drops the columns that have only removed rows, if enough records were removed since the last time.
+fn drop_unused_names(index: &RwLock<AttributeIndex>) {
+    let guard = index.read();
+    let removal_count = guard.removals_since_sweep.load(Ordering::Relaxed);
+    if removal_count == 0 || removal_count * NAMES_PER_REMOVAL < guard.columns.len() {
+        return;
+    }
+    let names = guard.columns.names();
+    drop(guard);
+
+    for batch in names.chunks(SWEEP_BATCH_NAMES) {
+        // The write lock has to wait for slow searches, so it is only taken if there is something to drop.
+        let unused_names: Vec<_> = batch.iter().filter(|name| !index.read().uses_name(name)).collect();
+        if unused_names.is_empty() {
+            continue;
+        }
+        let mut guard = index.write();
+        for name in unused_names {
+            // A write may have used the name in the meantime.
+            if !guard.uses_name(name) {
+                guard.columns.remove(name);
+            }
+        }
+    }
+    index
+        .read()
+        .removals_since_sweep
+        .fetch_sub(removal_count, Ordering::Relaxed);
+}
+
 impl AttributeIndex {
+    /// Whether any live record has the attribute.
+    fn uses_name(&self, name: &str) -> bool {
+        self.columns.is_used_by(name, &self.live_rows)
+    }
+
     fn is_mostly_removed(&self) -> bool {
         let live_count = self.len();
         let removed_count = self.keys.len() - live_count;

@@ -3,10 +3,10 @@
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 
-use omma_common::attribute_keys::{StringDigest, TieBreak, string_digest, tie_break};
+use omma_common::attribute_keys::{CountKey, StringDigest, string_digest};
 use omma_proto::attributes::exact_integer;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Period};
@@ -20,7 +20,7 @@ use super::{AttributeIndex, Selection};
 
 /// While values are counted, the list of counts is cut back to the `limit` most frequent values whenever it grows
 /// beyond about `PRUNE_FACTOR * limit` entries.
-const PRUNE_FACTOR: usize = 8;
+const PRUNE_FACTOR: usize = 2;
 
 /// The value of a facet.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,11 +50,11 @@ impl FacetValue {
             .map(String::as_str)
     }
 
-    /// Returns the sort key that orders values with equal counts.
-    fn tie_break(&self) -> TieBreak {
+    /// Returns the key that identifies the value, and orders values with equal counts.
+    pub fn key(&self) -> CountKey {
         match self {
-            Self::Inline(value) => tie_break(value),
-            Self::StringRef { digest, .. } => TieBreak::String(*digest),
+            Self::Inline(value) => CountKey::new(value),
+            Self::StringRef { digest, .. } => CountKey::from_digest(*digest),
         }
     }
 }
@@ -76,14 +76,14 @@ impl AttributeIndex {
         };
         let keep_most_frequent = |counts: &mut Vec<(FacetValue, u64)>| {
             if counts.len() > limit {
-                counts.select_nth_unstable_by_key(limit, |(value, count)| (Reverse(*count), value.tie_break()));
+                counts.select_nth_unstable_by_key(limit, |(value, count)| (Reverse(*count), value.key()));
                 counts.truncate(limit);
             }
         };
 
         let mut counts = Vec::new();
         let mut distinct_count = 0;
-        for facet in column_counts(column, selection, period, &self.keys) {
+        for facet in column_counts(&column, selection, period, &self.keys) {
             counts.push(facet);
             distinct_count += 1;
             // Pruning from time to time bounds the memory for attributes with many distinct strings.
@@ -93,8 +93,27 @@ impl AttributeIndex {
         }
 
         keep_most_frequent(&mut counts);
-        counts.sort_by_key(|(_, count)| Reverse(*count));
+        counts.sort_by_cached_key(|(value, count)| (Reverse(*count), value.key()));
         (counts, distinct_count > limit)
+    }
+
+    /// Like [`AttributeIndex::facet_counts`], but returns the values with these `keys`, in the same order. Values that
+    /// no selected record has are left out.
+    pub fn facet_counts_of(
+        &self,
+        attribute: &str,
+        selection: &Selection,
+        period: Period,
+        keys: impl Iterator<Item = CountKey>,
+    ) -> Vec<(FacetValue, u64)> {
+        let Some(column) = self.columns.get(attribute) else {
+            return Vec::new();
+        };
+        let positions: HashMap<CountKey, usize> = keys.zip(0..).collect();
+        let by_position: BTreeMap<_, _> = column_counts(&column, selection, period, &self.keys)
+            .filter_map(|(value, count)| Some((*positions.get(&value.key())?, (value, count))))
+            .collect();
+        by_position.into_values().collect()
     }
 }
 
@@ -132,7 +151,8 @@ fn column_counts(
         .chain(strings)
 }
 
-/// Counts the selected records for each number, including the members of lists. Whole members count as integers.
+/// Counts the selected records for each number, including the members of lists. Whole members count as integers, and
+/// so do whole floats if the same integer occurs.
 fn number_counts(column: &Column, selection: &Selection) -> impl Iterator<Item = (Kind, u64)> {
     let is_selected = |row: u32| selection.rows.contains(row);
     let mut integers = count_by(&column.integers, is_selected, |integer| integer);
@@ -149,6 +169,14 @@ fn number_counts(column: &Column, selection: &Selection) -> impl Iterator<Item =
             None => *floats.entry(member.to_bits()).or_default() += count,
         }
     }
+
+    floats.retain(|bits, count| {
+        let Some(total) = exact_integer(f64::from_bits(*bits)).and_then(|integer| integers.get_mut(&integer)) else {
+            return true;
+        };
+        *total += *count;
+        false
+    });
 
     let floats = floats
         .into_iter()
@@ -205,8 +233,6 @@ fn count_by<T: Ord + Copy, K: Hash + Eq>(
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use omma_proto::attributes::{boolean, float, integer, string, strings, timestamp};
     use omma_proto::v1::Filter;
 

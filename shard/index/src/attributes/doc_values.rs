@@ -24,6 +24,8 @@ use crate::simd::int8::prefetch;
 
 /// The maximum total length of the strings in one doc value. A column does not store longer strings in full.
 const MAX_STRING_BYTES: usize = MAX_PREFIX_BYTES;
+/// A column is sparse if less than `1 / SPARSE_DIVISOR` of all rows have a value.
+const SPARSE_DIVISOR: u64 = 16;
 
 /// The value of an attribute in one record.
 #[derive(Debug, Clone, PartialEq)]
@@ -135,7 +137,7 @@ impl AttributeIndex {
         let Some(column) = self.columns.get(attribute) else {
             return ColumnValues::default();
         };
-        let build = || ColumnValues::from_column(column, self.keys.len());
+        let build = || ColumnValues::from_column(&column, self.keys.len());
         column.doc_values.0.get_or_init(build).clone()
     }
 }
@@ -175,7 +177,7 @@ pub(super) struct ColumnValues(Arc<Table>);
 impl ColumnValues {
     fn from_column(column: &Column, row_count: usize) -> Self {
         let mut values = Self::default();
-        for (row, encoded) in (0..).zip(uninvert(column, row_count)) {
+        for (row, encoded) in uninvert(column, row_count) {
             if let Ok(value) = AttributeValue::decode(encoded.as_slice()) {
                 values.insert(row, value);
             }
@@ -212,14 +214,29 @@ impl ColumnValues {
     }
 }
 
-/// Returns the encoded value of each row. Values with more than [`MAX_STRING_BYTES`] are incomplete, but still exceed
-/// that limit.
-fn uninvert(column: &Column, row_count: usize) -> Vec<Vec<u8>> {
-    let mut encoded: Vec<Vec<u8>> = vec![Vec::new(); row_count];
+/// Returns rows in ascending order with their encoded values, which are empty if a row has none. Values with more than
+/// [`MAX_STRING_BYTES`] are incomplete, but still exceed that limit.
+fn uninvert(column: &Column, row_count: usize) -> impl Iterator<Item = (u32, Vec<u8>)> + use<> {
+    // The work for a rare attribute must not depend on the size of the index, because a packed column repeats it.
+    let is_sparse = column.present.len() * SPARSE_DIVISOR < row_count as u64;
+    let covered_rows: Vec<u32> = if is_sparse {
+        column.present_rows().iter().collect()
+    } else {
+        (0..row_count as u32).collect()
+    };
+    let position = |row: u32| {
+        if is_sparse {
+            covered_rows.binary_search(&row).ok()
+        } else {
+            Some(row as usize)
+        }
+    };
+
+    let mut encoded: Vec<Vec<u8>> = vec![Vec::new(); covered_rows.len()];
     // Protobuf decodes concatenated lists as one list, so members can be appended one at a time.
     let mut append = |row: u32, value: &AttributeValue| {
-        if let Some(kind) = &value.kind {
-            kind.encode(&mut encoded[row as usize]);
+        if let (Some(kind), Some(position)) = (&value.kind, position(row)) {
+            kind.encode(&mut encoded[position]);
         }
     };
 
@@ -244,18 +261,20 @@ fn uninvert(column: &Column, row_count: usize) -> Vec<Vec<u8>> {
         append(row, &timestamp(Timestamp { seconds, nanos }));
     }
 
-    let mut string_bytes = vec![0; row_count];
+    let mut string_bytes = vec![0; covered_rows.len()];
     for (key, rows) in column.texts.strings.iter() {
         // Only the key of a string that is too long differs from the string.
         let member = strings([String::from_utf8_lossy(key)]);
         for row in rows.iter() {
-            if string_bytes[row as usize] <= MAX_STRING_BYTES {
-                string_bytes[row as usize] += key.len();
+            if let Some(position) = position(row)
+                && string_bytes[position] <= MAX_STRING_BYTES
+            {
+                string_bytes[position] += key.len();
                 append(row, &member);
             }
         }
     }
-    encoded
+    covered_rows.into_iter().zip(encoded)
 }
 
 /// Removes the distinctions that a column does not preserve, so that a doc value is the same whether it was built from

@@ -1,5 +1,6 @@
 //! Geo-radius filters. A location consists of two attributes, `NAME.latitude` and `NAME.longitude`, in degrees.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 
@@ -47,7 +48,7 @@ pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, At
 /// The distance is only computed for rows in the band of latitudes that the circle covers.
 pub(super) fn rows_within<'a>(
     circle: &WithinCondition,
-    find_column: impl Fn(&str) -> Option<&'a Column>,
+    find_column: impl Fn(&str) -> Option<Cow<'a, Column>>,
 ) -> RoaringBitmap {
     let [Some(latitudes), Some(longitudes)] = attribute_names(circle).map(|name| find_column(&name)) else {
         return RoaringBitmap::new();
@@ -139,7 +140,7 @@ mod tests {
                     expected.insert(row);
                 }
             }
-            prop_assert_eq!(rows_within(&circle, |name| columns.get(name)), expected);
+            prop_assert_eq!(rows_within(&circle, |name| columns.get(name).map(Cow::Borrowed)), expected);
         }
     }
 }

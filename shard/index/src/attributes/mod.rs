@@ -16,6 +16,7 @@
 mod boosts;
 mod bounds;
 mod column;
+mod columns;
 mod compact;
 mod counts;
 mod dictionary;
@@ -42,9 +43,11 @@ mod random;
 mod tests;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::atomic::AtomicUsize;
 
 pub use boosts::Boosts;
 use column::Column;
+use columns::Columns;
 use compact::Change;
 pub use compact::compact;
 pub use counts::FacetValue;
@@ -56,7 +59,7 @@ pub use matches::matches;
 use omma_common::attribute_keys::{ID_ATTRIBUTE, value_key};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
-pub use order::{INSERTION_TIME_ATTRIBUTE, InsertionPosition, Order, PageOptions, SortKey};
+pub use order::{INSERTION_TIME_ATTRIBUTE, InsertionPosition, Order, PageOptions, SortKey, SortedPage};
 use prost_types::Timestamp;
 use roaring::{MultiOps, RoaringBitmap};
 pub use selection::Selection;
@@ -79,7 +82,9 @@ pub struct AttributeIndex {
     ids: Ids,
     /// The rows of the records that have not been removed.
     live_rows: RoaringBitmap,
-    columns: HashMap<String, Column>,
+    columns: Columns,
+    /// The number of records that were removed since [`compact()`] last dropped the unused attribute names.
+    removals_since_sweep: AtomicUsize,
     /// Incremented whenever the rows are renumbered.
     generation: u64,
     /// The changes made since the running compaction began, except for removals. `None` if no compaction is running.
@@ -134,24 +139,22 @@ impl AttributeIndex {
         }
 
         for (name, value) in attributes {
-            // Looking the column up first avoids cloning its name.
-            match self.columns.get_mut(name) {
-                Some(column) => column.insert(row, value),
-                None => self.columns.entry(name.clone()).or_default().insert(row, value),
-            }
+            self.columns.modify(name, |column| column.insert(row, value));
         }
 
         // The ID and the insertion time are indexed under reserved attribute names, so that keyword search and sorting
         // can treat them like other attributes.
         if !id.is_empty() {
-            let column = self.columns.entry(ID_ATTRIBUTE.to_owned()).or_default();
-            column.texts.insert_id(row, id);
-            column.present.insert(row);
+            self.columns.modify(ID_ATTRIBUTE, |column| {
+                column.texts.insert_id(row, id);
+                column.present.insert(row);
+            });
         }
         if let Some(insertion) = insertion {
-            let column = self.columns.entry(INSERTION_TIME_ATTRIBUTE.to_owned()).or_default();
-            column.times.insert(insertion.as_time(), row);
-            column.present.insert(row);
+            self.columns.modify(INSERTION_TIME_ATTRIBUTE, |column| {
+                column.times.insert(insertion.as_time(), row);
+                column.present.insert(row);
+            });
         }
     }
 
@@ -159,6 +162,7 @@ impl AttributeIndex {
     pub fn remove(&mut self, key: u64) {
         if let Some(row) = self.keys.row_of(key) {
             self.live_rows.remove(row);
+            *self.removals_since_sweep.get_mut() += 1;
         }
     }
 
@@ -245,12 +249,8 @@ impl AttributeIndex {
 
     /// Estimates the memory that the index has allocated, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let mut bytes = self.keys.memory_bytes() + self.ids.memory_bytes() + self.live_rows.serialized_size();
-        bytes += hash_table_bytes(&self.columns);
-        for (name, column) in &self.columns {
-            bytes += name.capacity() + ALLOCATION_OVERHEAD_BYTES + column.memory_bytes();
-        }
-        bytes
+        let row_bytes = self.keys.memory_bytes() + self.ids.memory_bytes() + self.live_rows.serialized_size();
+        row_bytes + self.columns.memory_bytes()
     }
 
     /// Returns the rows that match `filter`. The result may include removed rows.
@@ -315,7 +315,8 @@ impl AttributeIndex {
 
     /// Runs `query` on the column of `attribute`. An unknown attribute matches no rows.
     fn query_column(&self, attribute: &str, query: impl FnOnce(&Column) -> RoaringBitmap) -> RoaringBitmap {
-        self.columns.get(attribute).map(query).unwrap_or_default()
+        let column = self.columns.get(attribute);
+        column.as_deref().map(query).unwrap_or_default()
     }
 
     /// Returns the live rows whose IDs satisfy `predicate`.
@@ -344,7 +345,7 @@ impl AttributeIndex {
         self.ids = self.ids.renumbered(row_map, keys.len(), added_row_id.as_bytes());
         self.keys = keys.into_iter().collect();
         self.live_rows = posting::renumber_rows(&self.live_rows, row_map);
-        self.columns.retain(|_, column| column.renumber(row_map));
+        self.columns.modify_all(|_, column| column.renumber(row_map));
         self.generation += 1;
     }
 }

@@ -3,18 +3,24 @@
 //! Each record is one image, and has three identifiers. Its *ID* is the string that the user chose. Its *key* is a
 //! shard-local number that callers pass to the index. Its *row* is a dense internal number, assigned in key order.
 
-use std::collections::BinaryHeap;
+mod sorted_page;
+
+use std::collections::{BinaryHeap, HashMap};
 use std::ops::ControlFlow;
 
-use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, Sortable};
+use omma_common::attribute_keys::StringDigest;
+use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, Sortable, string_prefix_sort_value};
+use omma_common::limits::MAX_PREFIX_BYTES;
 use roaring::RoaringBitmap;
 
+pub use self::sorted_page::SortedPage;
 use super::AttributeIndex;
 use super::bounds::{Float, Time};
 use super::column::Column;
-use super::dictionary::{Dictionary, union};
+use super::dictionary::{Dictionary, Rows, union};
 use super::number_lists::number_from_key;
 use super::sorted_values::SortedValues;
+use super::texts::digest_from_key;
 
 /// The position of an image in a sorted list: its encoded sort value, if any, followed by its ID.
 ///
@@ -54,6 +60,8 @@ pub struct Order<'a> {
     pub attribute: &'a str,
     /// Whether the greatest value comes first. Ties are always broken by ascending ID.
     pub descending: bool,
+    /// Whether to compare only the first [`MAX_PREFIX_BYTES`] of each string.
+    pub truncates_strings: bool,
 }
 
 /// Which page of a list to return.
@@ -70,38 +78,16 @@ pub struct PageOptions<'a> {
 }
 
 impl AttributeIndex {
-    /// Returns the sort keys and record keys of one page, sorted by an attribute.
+    /// Finds one page of the records, sorted by an attribute.
     ///
     /// Breaking ties by ID requires visiting all records with an equal value, so a page is slow if many records share a
     /// value. For strings and lists, the records of all earlier pages are visited too.
-    pub fn page_by_attribute(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let Some(column) = self.columns.get(order.attribute) else {
-            return Vec::new();
-        };
-        let direction = Direction::from_descending(order.descending);
-
+    pub fn page_by_attribute(&self, order: Order<'_>, options: PageOptions<'_>) -> SortedPage {
         let mut page = PageBuilder::new(self, options);
-        page.offer_values(&column.integers, direction, Sortable::Integer);
-        page.offer_values(&column.floats, direction, |Float(x)| Sortable::Float(x));
-        page.offer_values(&column.times, direction, |(seconds, nanos)| {
-            Sortable::Timestamp(seconds, nanos)
-        });
-        page.offer_dictionary(&column.number_lists.members, direction, |key| {
-            Sortable::Float(number_from_key(key))
-        });
-        page.offer_dictionary(&column.texts.strings, direction, Sortable::String);
-        for (flag, posting) in [(false, &column.false_rows), (true, &column.true_rows)] {
-            let value = Sortable::Bool(flag).encode(direction);
-            for row in posting.to_bitmap() & page.selected_rows {
-                page.offer(&value, row);
-            }
+        if let Some(column) = self.columns.get(order.attribute) {
+            page.offer_column(&column, order);
         }
-        if order.attribute != INSERTION_TIME_ATTRIBUTE && !page.ends_before(&LAST_SORT_VALUE) {
-            for row in rows_with_empty_lists(column, self.keys.len()) & page.selected_rows {
-                page.offer(&LAST_SORT_VALUE, row);
-            }
-        }
-        page.finish()
+        SortedPage::new(page, Direction::from_descending(order.descending))
     }
 
     /// Returns the sort keys and record keys of one page, sorted by ID. This visits every selected record.
@@ -135,6 +121,9 @@ struct PageBuilder<'a> {
     heap: BinaryHeap<(SortKey, u32)>,
     /// The sort key of the row that is being offered. Reusing it saves an allocation for each row.
     candidate: SortKey,
+    /// The rows that may be on the page, but whose string is longer than the index keeps. Each has the digest of that
+    /// string, or `None` if its list has several such strings.
+    long_strings: HashMap<u32, Option<StringDigest>>,
 }
 
 impl<'a> PageBuilder<'a> {
@@ -145,6 +134,36 @@ impl<'a> PageBuilder<'a> {
             selected_rows: options.selection.map_or(&index.live_rows, |selection| &selection.rows),
             heap: BinaryHeap::new(),
             candidate: SortKey::new(),
+            long_strings: HashMap::new(),
+        }
+    }
+
+    fn offer_column(&mut self, column: &Column, order: Order<'_>) {
+        let direction = Direction::from_descending(order.descending);
+        self.offer_values(&column.integers, direction, Sortable::Integer);
+        self.offer_values(&column.floats, direction, |Float(x)| Sortable::Float(x));
+        self.offer_values(&column.times, direction, |(seconds, nanos)| {
+            Sortable::Timestamp(seconds, nanos)
+        });
+        self.offer_dictionary(&column.number_lists.members, direction, |key| {
+            Some(Sortable::Float(number_from_key(key)))
+        });
+        for (flag, posting) in [(false, &column.false_rows), (true, &column.true_rows)] {
+            let value = Sortable::Bool(flag).encode(direction);
+            for row in posting.to_bitmap() & self.selected_rows {
+                self.offer(&value, row);
+            }
+        }
+
+        // Long strings are expensive, so strings come after the values that could displace them from the page.
+        self.offer_dictionary(&column.texts.strings, direction, |key| {
+            let prefix = &key[..key.len().min(MAX_PREFIX_BYTES)];
+            (prefix.len() == key.len() || order.truncates_strings).then_some(Sortable::String(prefix))
+        });
+        if order.attribute != INSERTION_TIME_ATTRIBUTE && !self.ends_before(&LAST_SORT_VALUE) {
+            for row in rows_with_empty_lists(column, self.index.keys.len()) & self.selected_rows {
+                self.offer(&LAST_SORT_VALUE, row);
+            }
         }
     }
 
@@ -197,12 +216,12 @@ impl<'a> PageBuilder<'a> {
     /// Offers each selected row once, with the first of its values in sort order. Stops after this page's last value.
     ///
     /// A row with a list has several values. The scan therefore begins with the first value of the dictionary, to find
-    /// out which rows were on earlier pages.
+    /// out which rows were on earlier pages. `to_sortable` returns `None` for the key of a long string.
     fn offer_dictionary<'d>(
         &mut self,
         dictionary: &'d Dictionary,
         direction: Direction,
-        to_sortable: impl Fn(&'d [u8]) -> Sortable<'d>,
+        to_sortable: impl Fn(&'d [u8]) -> Option<Sortable<'d>>,
     ) {
         let entries: Box<dyn Iterator<Item = _> + 'd> = match direction {
             Direction::Ascending => Box::new(dictionary.iter()),
@@ -210,8 +229,14 @@ impl<'a> PageBuilder<'a> {
         };
 
         let mut seen_rows = RoaringBitmap::new();
-        for (value, rows) in entries {
-            let sort_value = to_sortable(value).encode(direction);
+        for (key, rows) in entries {
+            let Some(value) = to_sortable(key) else {
+                if self.offer_long_string(key, rows, direction, &mut seen_rows).is_break() {
+                    break;
+                }
+                continue;
+            };
+            let sort_value = value.encode(direction);
             if self.ends_before(&sort_value) {
                 break;
             }
@@ -223,6 +248,44 @@ impl<'a> PageBuilder<'a> {
                 }
             }
         }
+    }
+
+    /// Notes the rows of a string of which the dictionary `key` has only a prefix. Strings with the same prefix are in
+    /// no particular order, so all of them are noted if one may be on the page. Breaks if the page ends before them.
+    fn offer_long_string(
+        &mut self,
+        key: &[u8],
+        rows: Rows<'_>,
+        direction: Direction,
+        seen_rows: &mut RoaringBitmap,
+    ) -> ControlFlow<()> {
+        let prefix = &key[..MAX_PREFIX_BYTES];
+        let sort_prefix = string_prefix_sort_value(prefix, direction);
+        if self.ends_before(&sort_prefix) {
+            return ControlFlow::Break(());
+        }
+        if is_on_earlier_pages(&sort_prefix, self.options.after) {
+            seen_rows.extend(rows.iter());
+            return ControlFlow::Continue(());
+        }
+
+        // If the previous page ended among these strings, they may all be on earlier pages, and reserve no room.
+        let reserves_room = !self.options.after.starts_with(&sort_prefix);
+        let placeholder = Sortable::String(&[prefix, &[0]].concat()).encode(direction);
+        for row in rows.iter() {
+            if let Some(digest) = self.long_strings.get_mut(&row) {
+                *digest = None;
+            } else if self.selected_rows.contains(row)
+                && seen_rows.insert(row)
+                && str::from_utf8(self.index.ids.get(row)).is_ok_and(self.options.id_filter)
+            {
+                self.long_strings.insert(row, Some(digest_from_key(key)));
+                if reserves_room {
+                    self.offer(&placeholder, row);
+                }
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     fn finish(self) -> Vec<(SortKey, u64)> {

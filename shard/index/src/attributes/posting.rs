@@ -46,14 +46,28 @@ impl PostingList {
         }
     }
 
-    /// Removes all rows in `removed`, and returns whether any row is left.
-    pub(super) fn remove_all(&mut self, removed: &RoaringBitmap) -> bool {
+    /// Removes all rows in `removed`.
+    pub(super) fn remove_all(&mut self, removed: &RoaringBitmap) {
         match self {
             Self::One(single_row) if removed.contains(*single_row) => *self = Self::default(),
             Self::One(_) => {}
             Self::Many(rows) => *rows -= removed,
         }
-        !self.is_empty()
+    }
+
+    pub(super) fn len(&self) -> u64 {
+        match self {
+            Self::One(_) => 1,
+            Self::Many(rows) => rows.len(),
+        }
+    }
+
+    /// Whether any row is also in `other`.
+    pub(super) fn intersects(&self, other: &RoaringBitmap) -> bool {
+        match self {
+            Self::One(row) => other.contains(*row),
+            Self::Many(rows) => !rows.is_disjoint(other),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -75,14 +89,13 @@ impl PostingList {
         }
     }
 
-    /// Applies [`renumber_rows`] in place, and returns whether any row is left.
-    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
+    /// Applies [`renumber_rows`] in place.
+    pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
         let rows = renumber_rows(&self.to_bitmap(), row_map);
         *self = match (rows.len(), rows.min()) {
             (1, Some(row)) => Self::One(row),
             _ => Self::Many(rows),
         };
-        !self.is_empty()
     }
 
     /// Estimates the allocated memory.

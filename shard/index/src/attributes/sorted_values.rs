@@ -85,7 +85,8 @@ impl<T: Ord + Copy> SortedValues<T> {
         self.apply_tombstones();
     }
 
-    fn apply_tombstones(&mut self) {
+    /// Drops the deleted entries from the main list.
+    pub(super) fn apply_tombstones(&mut self) {
         let tombstones = std::mem::take(&mut self.tombstones);
         if !tombstones.is_empty() {
             self.main.retain(|(_, row)| !tombstones.contains(*row));

@@ -1,12 +1,14 @@
-//! Serializes the index for a checkpoint.
+//! Serializes the index for a checkpoint, and single columns to save memory.
 //!
 //! The format is a sequence of [`StoredAttributes`] messages, each prefixed with its length as a little-endian `u32`.
 //! Each message is a chunk that adds to the previous ones: first come the keys and IDs, and then the columns. An empty
-//! chunk marks the end. Removed records are left out, so the stored rows are consecutive.
+//! chunk marks the end. Removed records are left out, so the stored rows are consecutive. So are the names, values
+//! and words that only removed records had, which erasure relies on.
 //!
 //! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
 //! order. Each record also has an image ID, which is a string. A *column* is the index of one attribute.
 
+use std::borrow::Cow;
 use std::io::{Read, Write};
 
 use bytes::Bytes;
@@ -20,7 +22,7 @@ use super::bounds::Float;
 use super::column::Column;
 use super::dictionary::{Dictionary, Rows};
 use super::posting::PostingList;
-use super::{AttributeIndex, dense_row_map};
+use super::{ALLOCATION_OVERHEAD_BYTES, AttributeIndex, dense_row_map};
 
 /// The format version. An index with a different version is rebuilt from the records.
 const FORMAT_VERSION: u32 = 8;
@@ -28,6 +30,8 @@ const FORMAT_VERSION: u32 = 8;
 const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 /// The maximum number of forward index entries in a chunk. Each can have several kilobytes.
 const MAX_CHUNK_TEXTS: usize = MAX_CHUNK_ITEMS / 16;
+/// The maximum size of a [`PackedColumn`]. Unpacking one of this size takes about ten microseconds.
+const MAX_PACKED_BYTES: usize = 1024;
 
 /// The error for bytes that are not a valid serialized index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,7 +54,7 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
     let generation = guard.generation;
     let keys = guard.keys.clone();
     let live_rows = guard.live_rows.clone();
-    let names: Vec<String> = guard.columns.keys().cloned().collect();
+    let names = guard.columns.names();
     drop(guard);
 
     // Takes the read lock again. Fails if the generation has changed, which means that the rows were renumbered, and
@@ -89,11 +93,12 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
 
     let row_map = dense_row_map(&live_rows, keys.len());
     for name in names {
-        let copy = lock_same_generation()?.columns.get(&name).cloned();
-        // `renumber` drops the rows of removed records, and returns false if the column is then empty.
-        if let Some(mut column) = copy
-            && column.renumber(&row_map)
-        {
+        let Some(mut column) = lock_same_generation()?.columns.get(&name).map(Cow::into_owned) else {
+            continue;
+        };
+        // This also drops the rows of removed records.
+        column.renumber(&row_map);
+        if !column.present.is_empty() {
             write_column(out, &name, &column)?;
         }
     }
@@ -106,23 +111,26 @@ fn write_chunk(out: &mut dyn Write, mut chunk: StoredAttributes) -> std::io::Res
     out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
 }
 
-/// Writes a column as one chunk with its bitmaps, followed by as many chunks as its values need.
 fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Result<()> {
-    let mut write = |mut stored_column: StoredColumn| {
+    for mut stored_column in column_chunks(column) {
         stored_column.name = name.to_owned();
         let chunk = StoredAttributes {
             columns: vec![stored_column],
             ..StoredAttributes::default()
         };
-        write_chunk(out, chunk)
-    };
-    write(StoredColumn {
+        write_chunk(out, chunk)?;
+    }
+    Ok(())
+}
+
+/// Splits a non-empty column into as many chunks as its values need. The first one also has the bitmaps.
+fn column_chunks(column: &Column) -> impl Iterator<Item = StoredColumn> {
+    let mut bitmaps = Some(StoredColumn {
         present_rows: serialize_bitmap(&column.present.to_bitmap()),
         false_rows: serialize_bitmap(&column.false_rows.to_bitmap()),
         true_rows: serialize_bitmap(&column.true_rows.to_bitmap()),
         ..StoredColumn::default()
-    })?;
-
+    });
     let mut strings = column.texts.strings.iter().map(serialize_posting);
     let mut words = column.texts.words.dictionary.iter().map(serialize_posting);
     let mut texts = column.texts.words.forward.iter().map(|entry| StoredText {
@@ -137,23 +145,62 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         .times
         .iter()
         .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
-    loop {
+    std::iter::from_fn(move || {
         let mut stored_column = StoredColumn {
             list_numbers: list_numbers.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             strings: strings.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             words: words.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             texts: texts.by_ref().take(MAX_CHUNK_TEXTS).collect(),
-            ..StoredColumn::default()
+            ..bitmaps.take().unwrap_or_default()
         };
         (stored_column.integers, stored_column.integer_rows) = integers.by_ref().take(MAX_CHUNK_ITEMS).unzip();
         (stored_column.floats, stored_column.float_rows) = floats.by_ref().take(MAX_CHUNK_ITEMS).unzip();
         (stored_column.seconds, stored_column.nanos, stored_column.time_rows) =
             times.by_ref().take(MAX_CHUNK_ITEMS).collect();
 
-        if stored_column == StoredColumn::default() {
-            return Ok(());
+        (stored_column != StoredColumn::default()).then_some(stored_column)
+    })
+}
+
+/// A small column, encoded as one [`StoredColumn`] without a name.
+pub(super) struct PackedColumn(Box<[u8]>);
+
+impl PackedColumn {
+    /// Returns `None` if the column would take more than [`MAX_PACKED_BYTES`].
+    pub(super) fn new(column: &Column) -> Option<Self> {
+        if column.present.len() > MAX_PACKED_BYTES as u64 {
+            return None;
         }
-        write(stored_column)?;
+
+        // Protobuf decodes concatenated messages as one message.
+        let mut bytes = Vec::new();
+        for mut chunk in column_chunks(column) {
+            if column.false_rows.is_empty() {
+                chunk.false_rows.clear();
+            }
+            if column.true_rows.is_empty() {
+                chunk.true_rows.clear();
+            }
+            if bytes.len() + chunk.encoded_len() > MAX_PACKED_BYTES {
+                return None;
+            }
+            bytes.extend(chunk.encode_to_vec());
+        }
+        Some(Self(bytes.as_slice().into()))
+    }
+
+    pub(super) fn unpack(&self) -> Column {
+        let mut column = Column::default();
+        let result = StoredColumn::decode(&self.0[..])
+            .map_err(corruption_error)
+            .and_then(|stored_column| read_column(&mut column, stored_column, u32::MAX));
+        assert_eq!(result, Ok(()), "a packed column must be readable");
+        sort_values(&mut column);
+        column
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.0.len() + ALLOCATION_OVERHEAD_BYTES
     }
 }
 
@@ -186,6 +233,8 @@ impl AttributeIndex {
     /// Fails if `input` cannot be read, is truncated or inconsistent, or has a different format version.
     pub fn restore(mut input: impl Read) -> Result<Self, RestoreError> {
         let mut index = Self::default();
+        // The chunks of a column are consecutive, so only one column is incomplete at a time.
+        let mut incomplete: Option<(String, Column)> = None;
         loop {
             let chunk = read_chunk(&mut input)?;
             if chunk.key_deltas.is_empty() && chunk.columns.is_empty() {
@@ -195,19 +244,24 @@ impl AttributeIndex {
             index.read_rows(&chunk)?;
             let row_count = index.keys.len() as u32;
             for stored_column in chunk.columns {
-                let column = index.columns.entry(stored_column.name.clone()).or_default();
+                if let Some((name, column)) = incomplete.take_if(|(name, _)| *name != stored_column.name) {
+                    index.add_restored_column(name, column);
+                }
+                let (_, column) = incomplete.get_or_insert_with(|| (stored_column.name.clone(), Column::default()));
                 read_column(column, stored_column, row_count)?;
             }
         }
 
-        index.live_rows = super::posting::all_rows(index.keys.len());
-        // `read_column` appended the values unsorted, and `merge` sorts them.
-        for column in index.columns.values_mut() {
-            column.integers.merge();
-            column.floats.merge();
-            column.times.merge();
+        if let Some((name, column)) = incomplete {
+            index.add_restored_column(name, column);
         }
+        index.live_rows = super::posting::all_rows(index.keys.len());
         Ok(index)
+    }
+
+    fn add_restored_column(&mut self, name: String, mut column: Column) {
+        sort_values(&mut column);
+        self.columns.insert(name.into(), column);
     }
 
     /// Appends the keys and IDs in `chunk`.
@@ -254,8 +308,14 @@ fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, RestoreError> {
     Ok(chunk)
 }
 
-/// Adds one chunk to `column`. After the last chunk, the caller must sort the column's numbers and timestamps by
-/// calling `merge` on them.
+/// Sorts the numbers and timestamps that [`read_column`] has appended.
+fn sort_values(column: &mut Column) {
+    column.integers.merge();
+    column.floats.merge();
+    column.times.merge();
+}
+
+/// Adds one chunk to `column`. After the last chunk, the caller must call [`sort_values`].
 fn read_column(column: &mut Column, stored_column: StoredColumn, row_count: u32) -> Result<(), RestoreError> {
     let lengths_agree = stored_column.integers.len() == stored_column.integer_rows.len()
         && stored_column.floats.len() == stored_column.float_rows.len()
@@ -307,6 +367,9 @@ fn read_texts(column: &mut Column, texts: Vec<StoredText>, row_count: u32) -> Re
 }
 
 fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<PostingList, RestoreError> {
+    if bytes.is_empty() {
+        return Ok(PostingList::default());
+    }
     let rows = RoaringBitmap::deserialize_from(bytes).map_err(corruption_error)?;
     if rows.max().is_some_and(|row| row >= row_count) {
         return Err(corruption_error("a row does not exist"));

@@ -1,5 +1,6 @@
 //! Compares the index with a linear scan, for random records, changes and filters.
 
+mod erasure;
 mod memory;
 mod updates;
 

@@ -31,19 +31,11 @@ impl AttributeIndex {
         }
 
         for (name, value) in old.iter().filter(|(name, value)| new.get(*name) != Some(value)) {
-            let Some(column) = self.columns.get_mut(name) else {
-                continue;
-            };
-            column.remove(row, value);
-            // Drop the column once no row has the attribute. Otherwise, updates that keep introducing new attribute
-            // names would leak memory.
-            if column.present.is_empty() {
-                self.columns.remove(name);
-            }
+            self.columns.modify(name, |column| column.remove(row, value));
         }
 
         for (name, value) in new.iter().filter(|(name, value)| old.get(*name) != Some(value)) {
-            self.columns.entry(name.clone()).or_default().insert(row, value);
+            self.columns.modify(name, |column| column.insert(row, value));
         }
     }
 
@@ -54,13 +46,11 @@ impl AttributeIndex {
     pub fn clear_attributes(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
-            self.columns.retain(|name, column| {
+            self.columns.modify_all(|name, column| {
                 // The records keep their insertion times and image IDs, which are indexed as reserved attributes.
-                if name == INSERTION_TIME_ATTRIBUTE || name == ID_ATTRIBUTE {
-                    return true;
+                if name != INSERTION_TIME_ATTRIBUTE && name != ID_ATTRIBUTE {
+                    column.remove_all(&rows);
                 }
-                // `remove_all` returns whether any row is left, so a column that becomes empty is dropped.
-                column.remove_all(&rows)
             });
         }
     }

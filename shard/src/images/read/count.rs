@@ -6,13 +6,14 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_common::attribute_keys::CountKey;
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
 use omma_common::slot::{SlotSet, slot_of};
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, FacetValue};
 use omma_proto::attributes::string;
-use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, StoredRecord};
+use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, RarerValues, StoredRecord, ValueKeys};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
 use prost::Message;
 
@@ -21,12 +22,24 @@ use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::{DocId, Expiry};
 
-/// Maximum number of distinct values counted for one attribute.
+/// The number of most frequent values that are returned in full for one attribute.
 const MAX_FACET_VALUES: usize = 1000;
-/// Size limit for the counted values of one attribute. When it is reached, the rarer values are omitted.
+/// Size limit for the values of one attribute. When it is reached, the remaining values are returned as keys.
 const MAX_FACET_BYTES: usize = 512 << 10;
 /// Maximum number of images that one command deletes by filter.
 const MAX_DELETES_PER_COMMAND: usize = 1000;
+
+/// The parameters of a count. See `CountGroupRequest`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct CountOptions<'a> {
+    pub(crate) filter: Option<&'a Filter>,
+    pub(crate) attributes: &'a [String],
+    /// Each timestamp is rounded down to the start of this period.
+    pub(crate) period: Period,
+    pub(crate) max_rarer_values: usize,
+    pub(crate) only_values: &'a [ValueKeys],
+    pub(crate) slots: Option<&'a SlotSet>,
+}
 
 impl ImageState {
     /// Counts the images that match `filter`, and computes facet counts over these images for each of `attributes`.
@@ -42,24 +55,31 @@ impl ImageState {
         attributes: &[String],
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        self.count_by_period(uid, filter, attributes, Period::Unspecified, slots)
+        let options = CountOptions {
+            filter,
+            attributes,
+            slots,
+            ..CountOptions::default()
+        };
+        self.count_values(uid, &options)
     }
 
-    /// Counts like [`Self::count`], but rounds each timestamp down to the start of its `period`.
-    pub(crate) fn count_by_period(
-        &self,
-        uid: u64,
-        filter: Option<&Filter>,
-        attributes: &[String],
-        period: Period,
-        slots: Option<&SlotSet>,
-    ) -> Result<CountGroupResponse, StateError> {
-        let (snapshot, (image_count, facets)) = self.snapshot_and_select(uid, slots, |evaluator| {
-            let selection = evaluator.select(filter.unwrap_or(&Filter::default()), None);
-            let facets: Vec<_> = attributes
-                .iter()
-                .map(|name| evaluator.index.facet_counts(name, &selection, period, MAX_FACET_VALUES))
-                .collect();
+    /// Counts like [`Self::count`], with further options.
+    pub(crate) fn count_values(&self, uid: u64, options: &CountOptions<'_>) -> Result<CountGroupResponse, StateError> {
+        let (snapshot, (image_count, facets)) = self.snapshot_and_select(uid, options.slots, |evaluator| {
+            let index = evaluator.index;
+            let selection = evaluator.select(options.filter.unwrap_or(&Filter::default()), None);
+            let count_attribute = |(position, name): (usize, &String)| match options.only_values.get(position) {
+                Some(values) => {
+                    let keys = CountKey::split(&values.keys);
+                    (index.facet_counts_of(name, &selection, options.period, keys), false)
+                }
+                None => {
+                    let limit = MAX_FACET_VALUES + options.max_rarer_values;
+                    index.facet_counts(name, &selection, options.period, limit)
+                }
+            };
+            let facets: Vec<_> = options.attributes.iter().enumerate().map(count_attribute).collect();
             (selection.len() as u64, facets)
         })?;
 
@@ -67,25 +87,23 @@ impl ImageState {
             image_count,
             ..CountGroupResponse::default()
         };
-        for (name, (counts, truncated)) in attributes.iter().zip(facets) {
-            let mut remaining = counts.into_iter();
-            let mut values = Vec::new();
-            let mut bytes = 0;
-            while bytes < MAX_FACET_BYTES
-                && let Some((value, image_count)) = remaining.next()
-            {
-                let count = ValueCount {
-                    value: snapshot.resolve_facet_value(name, value)?,
-                    image_count,
-                };
-                bytes += count.encoded_len();
-                values.push(count);
-            }
-
-            let truncated = truncated || remaining.len() > 0;
+        let max_values = if options.only_values.is_empty() {
+            MAX_FACET_VALUES
+        } else {
+            usize::MAX
+        };
+        for (name, (counts, truncated)) in options.attributes.iter().zip(facets) {
+            let values = snapshot.resolve_counts(name, counts.iter().take(max_values))?;
+            let rarer_counts = &counts[values.len()..];
             response.attributes.push(AttributeCounts {
                 attribute: name.clone(),
                 values,
+                truncated: truncated || !rarer_counts.is_empty(),
+                ranking_uncertain: false,
+            });
+            response.rarer_values.push(RarerValues {
+                keys: CountKey::concat(rarer_counts.iter().map(|(value, _)| value.key())),
+                image_counts: rarer_counts.iter().map(|(_, count)| *count).collect(),
                 truncated,
             });
         }
@@ -197,12 +215,34 @@ impl ImageState {
 }
 
 impl ReadSnapshot {
+    /// Resolves the counted values of the attribute `name`, until they reach [`MAX_FACET_BYTES`].
+    fn resolve_counts<'a>(
+        &self,
+        name: &str,
+        counts: impl Iterator<Item = &'a (FacetValue, u64)>,
+    ) -> Result<Vec<ValueCount>, StateError> {
+        let mut values = Vec::new();
+        let mut bytes = 0;
+        for (value, image_count) in counts {
+            let count = ValueCount {
+                value: self.resolve_facet_value(name, value)?,
+                image_count: *image_count,
+            };
+            bytes += count.encoded_len();
+            values.push(count);
+            if bytes >= MAX_FACET_BYTES {
+                break;
+            }
+        }
+        Ok(values)
+    }
+
     /// Resolves a facet value of the attribute `name`. A string that the index does not hold is read from the table.
-    fn resolve_facet_value(&self, name: &str, value: FacetValue) -> Result<Option<AttributeValue>, StateError> {
+    fn resolve_facet_value(&self, name: &str, value: &FacetValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
-            FacetValue::Inline(inline) => Ok(Some(inline)),
+            FacetValue::Inline(inline) => Ok(Some(inline.clone())),
             FacetValue::StringRef { record_key: doc, .. } => Ok(self
-                .attributes(doc)?
+                .attributes(*doc)?
                 .get(name)
                 .and_then(|attribute| value.resolve_string(attribute))
                 .map(string)),

@@ -8,7 +8,7 @@ use std::ops::Bound;
 use omma_common::ids::FieldId;
 use omma_common::slot::SlotSet;
 use omma_index::AllowList;
-use omma_index::attributes::{INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
+use omma_index::attributes::{AttributeIndex, INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
 use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage, StoredSchema};
 use omma_proto::v1::{Filter, ImageOrder};
 use prost::Message;
@@ -34,6 +34,8 @@ pub struct ListOptions<'a> {
     pub id_prefix: &'a str,
     /// The sort order, or `None` to sort by ID.
     pub order: Option<&'a ImageOrder>,
+    /// See [`Order::truncates_strings`].
+    pub truncates_strings: bool,
     /// The sort key of the previous page's last image; empty for the first page.
     pub after: &'a [u8],
     /// Maximum number of images in the page.
@@ -62,50 +64,63 @@ impl ImageState {
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(ReadSnapshot, Vec<(SortKey, DocId)>), StateError> {
-        let select = |evaluator: FilterEvaluator| {
-            options
-                .filter
-                .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter))
-        };
         // The table is already sorted by image ID, so try a table scan first for that order. If too few images match,
         // the scan gives up, and the attribute index finds the page, as it does for every other order.
         if options.order.is_none() {
-            let (snapshot, selection) = self.snapshot_and_select(uid, options.slots, select)?;
+            let (snapshot, selection) =
+                self.snapshot_and_select(uid, options.slots, |evaluator| select(evaluator, options))?;
             if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
                 return Ok((snapshot, documents));
             }
         }
 
+        let order = match options.order {
+            None => return self.page_from_index(uid, options, AttributeIndex::page_by_id),
+            Some(order) if order.shuffled => return self.page_from_index(uid, options, AttributeIndex::page_shuffled),
+            Some(order) => Order {
+                attribute: if order.by_create_time {
+                    INSERTION_TIME_ATTRIBUTE
+                } else {
+                    &order.attribute
+                },
+                descending: order.descending,
+                truncates_strings: options.truncates_strings,
+            },
+        };
+        let (snapshot, page) =
+            self.page_from_index(uid, options, |index, page| index.page_by_attribute(order, page))?;
+        let documents = page.finish(|doc| {
+            let attributes = snapshot.attributes(doc);
+            attributes.map(|mut attributes| attributes.remove(order.attribute).unwrap_or_default())
+        })?;
+        Ok((snapshot, documents))
+    }
+
+    /// Takes a snapshot, and calls `find_page` with the attribute index and the page that `options` asks for.
+    fn page_from_index<T>(
+        &self,
+        uid: u64,
+        options: &ListOptions<'_>,
+        find_page: impl FnOnce(&AttributeIndex, PageOptions<'_>) -> T,
+    ) -> Result<(ReadSnapshot, T), StateError> {
         self.snapshot_and_select(uid, options.slots, |evaluator| {
-            let id_filter = &|id: &str| id.starts_with(options.id_prefix) && evaluator.is_in_requested_slots(id);
-            let selection = select(evaluator);
+            let selection = select(evaluator, options);
             let page_options = PageOptions {
                 selection: selection.as_ref(),
-                id_filter,
+                id_filter: &|id| id.starts_with(options.id_prefix) && evaluator.is_in_requested_slots(id),
                 after: options.after,
                 count: options.count + 1,
             };
-
-            let Some(order) = options.order else {
-                return evaluator.index.page_by_id(page_options);
-            };
-            if order.shuffled {
-                return evaluator.index.page_shuffled(page_options);
-            }
-            let attribute = if order.by_create_time {
-                INSERTION_TIME_ATTRIBUTE
-            } else {
-                &order.attribute
-            };
-            evaluator.index.page_by_attribute(
-                Order {
-                    attribute,
-                    descending: order.descending,
-                },
-                page_options,
-            )
+            find_page(evaluator.index, page_options)
         })
     }
+}
+
+/// Evaluates the filter of a list, if it has one.
+fn select(evaluator: FilterEvaluator, options: &ListOptions<'_>) -> Option<Selection> {
+    options
+        .filter
+        .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter))
 }
 
 /// Reads `documents` into a page. Sets `has_more` if the page cannot hold them all.
@@ -122,7 +137,7 @@ pub(super) fn load_page(
             break;
         }
         let image = snapshot.read_image(doc, options.fields, options.sender_schema)?;
-        bytes += image.encoded_len();
+        bytes += image.encoded_len() + sort_key.len();
         page.images.push(ListedImage {
             image: Some(image),
             sort_key: sort_key.into(),

@@ -11,6 +11,8 @@ mod word_index;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
+
 use omma_proto::attributes::exact_float;
 use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm};
 use omma_text::{Bm25, MatchKind, TermExpander, TermMatch, fallback_term};
@@ -20,6 +22,7 @@ use self::forward::ForwardIndex;
 pub use self::scores::KeywordScores;
 pub(super) use self::word_index::WordIndex;
 use super::bounds::Float;
+use super::column::Column;
 use super::dictionary::Rows;
 use super::posting::all_rows;
 use super::{AttributeIndex, Selection};
@@ -32,7 +35,15 @@ struct Postings<'a> {
     forward: &'a ForwardIndex,
 }
 
+/// The column of each of a query's attributes, or `None` if no record has the attribute.
+type QueryColumns<'a> = [Option<Cow<'a, Column>>];
+
 impl AttributeIndex {
+    fn keyword_columns(&self, query: &KeywordQuery) -> Vec<Option<Cow<'_, Column>>> {
+        let attributes = query.attributes.iter();
+        attributes.map(|attribute| self.columns.get(&attribute.name)).collect()
+    }
+
     /// Returns the BM25 statistics of `query` for the `eligible` records, or else for all live records. The index must
     /// not have changed since `eligible` was computed.
     pub fn keyword_statistics(&self, query: &KeywordQuery, eligible: Option<&Selection>) -> KeywordStatistics {
@@ -42,11 +53,12 @@ impl AttributeIndex {
             ..KeywordStatistics::default()
         };
 
+        let columns = self.keyword_columns(query);
         for term in &query.terms {
-            let frequency = self.rows_with_term(query, term, scope).len();
+            let frequency = self.rows_with_term(query, &columns, term, scope).len();
             // One match in any shard group rules out the fallback, so it need not be counted then.
             let fallback_frequency = match fallback_term(term) {
-                Some(fallback) if frequency == 0 => self.rows_with_term(query, &fallback, scope).len(),
+                Some(fallback) if frequency == 0 => self.rows_with_term(query, &columns, &fallback, scope).len(),
                 _ => 0,
             };
             statistics.document_frequencies.push(frequency);
@@ -60,8 +72,8 @@ impl AttributeIndex {
             Some(excluded) => rows.len() - rows.intersection_len(excluded),
             None => rows.intersection_len(scope),
         };
-        for attribute in &query.attributes {
-            let words = self.columns.get(&attribute.name).map(|column| &column.texts.words);
+        for column in &columns {
+            let words = column.as_ref().map(|column| &column.texts.words);
             let (texts, tokens) = words.map_or((0, 0), |words| words.count_texts_and_tokens(count_in_scope));
             statistics.text_counts.push(texts);
             statistics.token_counts.push(tokens);
@@ -73,31 +85,43 @@ impl AttributeIndex {
     /// changed since `eligible` was computed.
     pub fn keyword_scores(&self, query: &KeywordQuery, eligible: Option<&Selection>) -> KeywordScores {
         let scope = eligible.map_or(&self.live_rows, |selection| &selection.rows);
-        let terms = query.terms.iter().map(|term| self.postings(query, term, scope));
+        let columns = self.keyword_columns(query);
+        let terms = query
+            .terms
+            .iter()
+            .map(|term| self.postings(query, &columns, term, scope));
         KeywordScores::new(self, accumulator::score_rows(&Bm25::new(query), terms.collect()))
     }
 
     /// Returns the records that match at least one term, regardless of their scores.
     pub fn select_any_term(&self, query: &KeywordQuery) -> Selection {
+        let columns = self.keyword_columns(query);
         let rows = query
             .terms
             .iter()
-            .map(|term| self.rows_with_term(query, term, &self.live_rows));
+            .map(|term| self.rows_with_term(query, &columns, term, &self.live_rows));
         self.to_selection(rows.union())
     }
 
     /// Returns the matching records for each term, regardless of their scores.
     pub fn select_each_term(&self, query: &KeywordQuery) -> Vec<Selection> {
+        let columns = self.keyword_columns(query);
         let rows = query
             .terms
             .iter()
-            .map(|term| self.rows_with_term(query, term, &self.live_rows));
+            .map(|term| self.rows_with_term(query, &columns, term, &self.live_rows));
         rows.map(|rows| self.to_selection(rows)).collect()
     }
 
-    fn rows_with_term(&self, query: &KeywordQuery, term: &KeywordTerm, scope: &RoaringBitmap) -> RoaringBitmap {
+    fn rows_with_term(
+        &self,
+        query: &KeywordQuery,
+        columns: &QueryColumns,
+        term: &KeywordTerm,
+        scope: &RoaringBitmap,
+    ) -> RoaringBitmap {
         // Rows with higher frequencies are also listed under the frequency 1.
-        self.postings(query, term, scope)
+        self.postings(query, columns, term, scope)
             .into_iter()
             .filter(|postings| postings.term_match.frequency == 1)
             .map(|postings| postings.rows)
@@ -107,17 +131,16 @@ impl AttributeIndex {
     /// Returns the matches of a term among the rows in `scope`. A row may be listed more than once, in which case its
     /// best match counts.
     fn postings<'a>(
-        &'a self,
+        &self,
         query: &'a KeywordQuery,
+        columns: &'a QueryColumns,
         term: &'a KeywordTerm,
         scope: &RoaringBitmap,
     ) -> Vec<Postings<'a>> {
         let expander = TermExpander::new(term, &query.languages);
         let mut postings = Vec::new();
-        for attribute in &query.attributes {
-            let Some(column) = self.columns.get(&attribute.name) else {
-                continue;
-            };
+        for (attribute, column) in query.attributes.iter().zip(columns) {
+            let Some(column) = column else { continue };
             let mut matches = column.texts.words.find_matches(&expander, scope);
             if let Some(integer) = expander.integer() {
                 let mut rows = column.integers.in_range(self.keys.len(), |value| value.cmp(&integer));

@@ -9,7 +9,7 @@ use super::*;
 
 fn values() -> impl Strategy<Value = Kind> {
     // Some strings are truncated in the index, possibly in the middle of a character.
-    let text = "(a{126})?[abé]{0,3}";
+    let text = "(a{126}|b{130})?[abé]{0,3}";
     let near = (1i64 << 53) - 3..(1 << 53) + 3;
     prop_oneof![
         prop_oneof![-3i64..3, near.clone(), Just(i64::MIN), Just(i64::MAX)].prop_map(Kind::IntegerValue),
@@ -60,7 +60,9 @@ proptest! {
         let mut listed = Vec::new();
         let mut after = Vec::new();
         for index in indexes.iter().cycle() {
-            let page = index.page_by_attribute(Order { attribute: "a", descending }, options(&after, count));
+            let read_value = |key| index.doc_values([]).id(key).unwrap().parse().map(value);
+            let order = Order { attribute: "a", descending, truncates_strings: false };
+            let page = index.page_by_attribute(order, options(&after, count)).finish(read_value).unwrap();
             prop_assert!(page.len() <= count);
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
@@ -94,7 +96,8 @@ proptest! {
         let mut listed = Vec::new();
         let mut after = Vec::new();
         loop {
-            let page = index.page_by_attribute(Order { attribute: INSERTION_TIME_ATTRIBUTE, descending }, options(&after, count));
+            let order = Order { attribute: INSERTION_TIME_ATTRIBUTE, descending, truncates_strings: false };
+            let page = index.page_by_attribute(order, options(&after, count)).finish(Err).unwrap();
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
             listed.extend(page.iter().filter_map(|(_, key)| keys.iter().position(|k| k == key)));
@@ -132,4 +135,25 @@ proptest! {
         let expected = ids.iter().filter(|id| id.starts_with('a') && !id.ends_with("bb")).cloned();
         prop_assert_eq!(listed, expected.collect::<Vec<_>>());
     }
+}
+
+/// While nodes are upgraded, their sort keys must be comparable with those of nodes that always truncate strings.
+#[test]
+fn truncated_strings_tie() {
+    let mut index = AttributeIndex::default();
+    let prefix = "x".repeat(MAX_PREFIX_BYTES);
+    for (key, id, end) in [(1, "a", "3"), (2, "b", "1"), (3, "c", "")] {
+        let attributes = [("a".to_owned(), omma_proto::attributes::string(prefix.clone() + end))];
+        index.insert_image(key, id, InsertionPosition::default(), &attributes.into());
+    }
+
+    let order = Order {
+        attribute: "a",
+        descending: false,
+        truncates_strings: true,
+    };
+    let value = Sortable::String(prefix.as_bytes()).encode(Direction::Ascending);
+    let expected = [(b'a', 1), (b'b', 2), (b'c', 3)].map(|(id, key)| ([&value[..], &[id]].concat(), key));
+    let page = index.page_by_attribute(order, options(&[], 3));
+    assert_eq!(page.finish(Err).unwrap(), expected);
 }

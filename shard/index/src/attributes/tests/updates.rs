@@ -110,9 +110,11 @@ fn counts_and_orders_have_only_the_new_values() {
         Order {
             attribute: "n",
             descending: false,
+            truncates_strings: false,
         },
         options,
     );
+    let page = page.finish(Err).unwrap();
     assert_eq!(
         page.iter().map(|(_, key)| *key).collect::<BTreeSet<_>>(),
         BTreeSet::from([1, 3])
