@@ -101,7 +101,7 @@ const ATTRIBUTE_TYPES: &[(&str, Type)] = &[
     // A hash of the pixels.
     ("evidence.pixels", Type::Integer),
     (SIDECAR_DIGESTS, Type::StringList),
-    // The power spectrum in hex, which reveals upscaled copies.
+    // Unused. Images and backups of the first release have it.
     ("evidence.spectrum", Type::String),
     // The mean color.
     ("evidence.tint", Type::Integer),

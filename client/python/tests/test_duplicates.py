@@ -64,8 +64,8 @@ def search_ids(photos: omma.Collection, *, collapse_duplicates: bool = False, in
 
 def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_duplicates, "_PAGE_SIZE", 1)
-    assert groups(album) == {"a": (["a"], ["a-again"]), "b": (["b"], ["b-small"]), "c": (["c", "c-crop"], [])}
-    assert [group.needs_review for group in album.duplicates.groups()] == [[], [], ["c-crop"]]
+    assert groups(album) == {"a": (["a"], ["a-again"]), "b": (["b", "b-small"], []), "c": (["c", "c-crop"], [])}
+    assert [group.needs_review for group in album.duplicates.groups()] == [[], ["b-small"], ["c-crop"]]
 
     images = [image for group in album.duplicates.groups() for image in group.images]
     assert [(image.kind, image.reason, image.decision) for image in images[::2]] == [(None, None, None)] * 3

@@ -87,6 +87,15 @@ pub fn find_extra_data<'a>(
     lost_names
 }
 
+/// Whether `copy` has a GPS location that [`find_extra_data`] cannot compare, because it was not stored.
+///
+/// `is_identical` says that the kept file has the same bytes, so that only a sidecar can hold another location.
+pub fn has_unknown_location(copy: FileAttributesView<'_>, is_identical: bool) -> bool {
+    let is_stored = copy.float("place.latitude").is_some();
+    let has_sidecar = copy.0.contains_key(SIDECAR_DIGESTS);
+    copy.flag("has_place") && !is_stored && (!is_identical || has_sidecar)
+}
+
 /// Counts the items of metadata in `file` that another copy could lack, by comparing `file` with a file that has no
 /// metadata. Each keyword counts as an additional item.
 pub fn metadata_item_count(file: FileAttributesView<'_>) -> usize {

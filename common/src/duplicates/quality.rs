@@ -1,33 +1,24 @@
-//! Decides whether one file makes the pixels of another one redundant.
+//! Ranks the copies of an image, and proves that two files have the same pixels.
 //!
-//! A file is only redundant if it has the same pixels as the other file, or is clearly a downscaled copy of it. If two
-//! files have the same dimensions but different encodings, neither is redundant. Quality settings, file sizes and
-//! formats do not reveal which one is the original: a copy can be re-saved at any quality, and the original may itself
-//! have been compressed twice.
+//! Only equal pixels make a file redundant. Sizes, quality settings and formats do not reveal which of two copies is the
+//! original: a copy can be enlarged, sharpened, and saved again at any quality. They only choose the copy to suggest.
 
-mod detail;
 #[cfg(test)]
 mod tests;
 
 use omma_proto::v1::KeepReason;
 
-use self::detail::Detail;
 use super::FileAttributesView;
 use crate::file_attributes::{Attributes, HAS_ORIENTATION_TAG, MISSING_FLAG};
 use crate::ids::video_of;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
-/// Bounds how far JPEG compression shifts the mean of a color channel, on a scale from 0 to 255. The bound is
-/// `COMPRESSION_COLOR_SHIFT / quality`, plus 1 for rounding.
-const COMPRESSION_COLOR_SHIFT: f32 = 75.0;
-/// The additional tolerance for the mean saturation, as a fraction of its value.
-const RELATIVE_SATURATION_TOLERANCE: f32 = 0.06;
 
 /// The properties of a file that decide which of several copies to keep.
 ///
 /// The derived `Ord` compares the fields from top to bottom, and the greater file is the better one to keep. Ranking
-/// lower does not make a file safe to delete: only [`FileQuality::makes_redundant`] decides that.
+/// lower does not make a file safe to delete: that requires [`FileQuality::has_same_pixels`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileQuality {
     /// The file is neither missing nor damaged.
@@ -48,8 +39,10 @@ pub struct FileQuality {
     pub jpeg_quality: u8,
     /// A hash of the format and the pixels.
     pixel_hash: Option<i64>,
-    /// Measurements of the image's fine detail, which reveal whether it was upscaled or downscaled.
-    detail: Detail,
+    /// The image has the size that its camera recorded in the Exif data.
+    has_camera_size: bool,
+    /// The width of the upright image, or 0 if unknown.
+    width: u64,
     /// The mean red, green, blue and saturation, packed into 16 bits each. See `omma_forensics::mean_color`.
     mean_color: Option<i64>,
 }
@@ -72,75 +65,44 @@ impl FileQuality {
             has_orientation: file.integer(HAS_ORIENTATION_TAG).is_some(),
             jpeg_quality: recorded_quality.unwrap_or(ASSUMED_QUALITY),
             pixel_hash: file.integer("evidence.pixels"),
-            detail: Detail::from_file(file),
+            has_camera_size: file.integer("evidence.native") == Some(1),
+            width: side("width"),
             mean_color: file.integer("evidence.tint"),
         }
     }
 
-    /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same
-    /// image.
-    pub fn makes_redundant(&self, copy: &Self) -> bool {
-        self.has_same_pixels(copy) || self.advantage_over(copy) == Some(KeepReason::MorePixels)
-    }
-
-    /// Whether both files have the same format and pixels, so that they can differ only in their metadata.
+    /// Whether both files have the same format, dimensions and pixels, so that they can differ only in their metadata.
     pub fn has_same_pixels(&self, other: &Self) -> bool {
         self.pixel_hash.is_some()
+            && self.pixel_count > 0
             && self.pixel_hash == other.pixel_hash
-            && self.pixel_count == other.pixel_count
+            && (self.width, self.pixel_count) == (other.width, other.pixel_count)
             && self.jpeg_quality == other.jpeg_quality
             // Also compare the mean colors, because equal pixel values look different under different color profiles.
             && self.mean_color == other.mean_color
     }
 
-    /// Returns why this file is preferred to `other`, which shows the same image, or `None` if there is no clear
-    /// reason.
-    ///
-    /// Only [`KeepReason::MorePixels`] makes `other` redundant. The other reasons only choose which file to suggest
-    /// when the user reviews the duplicates.
+    /// Returns why this file is suggested instead of `other`, which shows the same image, or `None` if there is no
+    /// reason. No reason makes `other` redundant.
     pub fn advantage_over(&self, other: &Self) -> Option<KeepReason> {
         if self.is_intact != other.is_intact {
             return self.is_intact.then_some(KeepReason::NotDamaged);
         }
-        if [self, other]
-            .iter()
-            .any(|file| file.pixel_count == 0 || file.pixel_hash.is_none())
-        {
+        if self.pixel_count == 0 || other.pixel_count == 0 {
             return None;
         }
 
-        let scale = (self.pixel_count as f32 / other.pixel_count as f32).sqrt();
-        if self.pixel_count > other.pixel_count && self.detail.is_source_of(&other.detail, scale) {
-            Some(KeepReason::MorePixels)
-        } else if self.pixel_count < other.pixel_count && other.detail.is_upscaled_from(&self.detail, 1.0 / scale) {
+        if self.is_enlarged_from(other) {
+            None
+        } else if other.is_enlarged_from(self) {
             Some(KeepReason::NotUpscaled)
         } else {
-            None
+            (self.pixel_count > other.pixel_count).then_some(KeepReason::MorePixels)
         }
     }
 
-    /// Whether the mean colors of both files differ by more than compression explains.
-    ///
-    /// This detects changes of brightness, white balance and saturation that are too slight for the comparison of
-    /// thumbnails.
-    pub fn has_different_colors(&self, other: &Self) -> bool {
-        let (Some(left), Some(right)) = (self.mean_color, other.mean_color) else {
-            return false;
-        };
-        let [left_rgb @ .., left_saturation] = unpack_means(left);
-        let [right_rgb @ .., right_saturation] = unpack_means(right);
-
-        let lower_quality = self.jpeg_quality.min(other.jpeg_quality).max(1);
-        let tolerance = 1.0 + COMPRESSION_COLOR_SHIFT / f32::from(lower_quality);
-        let saturation_tolerance = tolerance + RELATIVE_SATURATION_TOLERANCE * left_saturation.max(right_saturation);
-
-        let channel_differs = (0..3).any(|channel| (left_rgb[channel] - right_rgb[channel]).abs() > tolerance);
-        channel_differs || (left_saturation - right_saturation).abs() > saturation_tolerance
+    /// Whether this file is larger than `other`, although only `other` has the size that its camera recorded.
+    fn is_enlarged_from(&self, other: &Self) -> bool {
+        self.pixel_count > other.pixel_count && other.has_camera_size && !self.has_camera_size
     }
-}
-
-/// Unpacks the means of red, green, blue and saturation into values from 0 to 255. Each is stored as a 16-bit
-/// fixed-point number with 6 fractional bits, with red in the highest 16 bits.
-fn unpack_means(packed: i64) -> [f32; 4] {
-    [48, 32, 16, 0].map(|shift| f32::from((packed >> shift) as u16) / 64.0)
 }

@@ -33,7 +33,7 @@ async fn the_demo_fits_on_one_screen_and_keeps_the_original() -> Result<()> {
         "JPEG quality 25 1 ",
         "Duplicates",
         "original keep",
-        "half size redundant",
+        "half size review",
         "cropped review",
         "mirrored review",
         "JPEG quality 25 review",

@@ -4,8 +4,9 @@
 //! The command removes the files of redundant duplicates. Each redundant image is paired with its kept copy, the
 //! duplicate that stays on disk. Sidecar files, such as XMP metadata, move together with their image file.
 //!
-//! By default, the command selects the images whose verdict (the server's suggestion) is "redundant". With `--hidden`,
-//! it selects the duplicates that the user has decided to hide from search results instead.
+//! By default, the command selects the images whose verdict (the server's suggestion) is "redundant", and those whose
+//! only doubt is a GPS location, which it can read from the files. With `--hidden`, it selects the duplicates that the
+//! user has decided to hide from search results instead.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,9 @@ use std::sync::Arc;
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Verdict};
+use omma_client::proto::{
+    Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, ReviewReason, Verdict,
+};
 use omma_common::duplicates::FileAttributesView;
 use omma_sync::Observer;
 use omma_sync::clean::{self, DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
@@ -44,7 +47,7 @@ pub(super) struct CleanArgs {
     /// Only move the images that you have hidden, with `omma duplicates hide` or in the web UI.
     #[arg(long, conflicts_with = "undo")]
     hidden: bool,
-    /// Move a hidden image's file even if it has edits, attributes or labels that the kept copy lacks. Links, and
+    /// Move a hidden image's file even if it has other pixels, attributes or labels than the kept copy. Links, and
     /// files in another application's photo library, are never moved.
     #[arg(long, requires = "hidden")]
     even_if_different: bool,
@@ -154,7 +157,7 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<V
             let ids: HashSet<String> = group.images.iter().map(|image| image.id.clone()).collect();
             let ids = Arc::new(ids);
             for image in &group.images {
-                if let Some(pair) = pair_with_kept_copy(image, &ids, args) {
+                if let Some(pair) = pair_with_kept_copy(image, is_candidate(image, &group), &ids, args) {
                     pairs.insert(image.id.clone(), pair);
                 }
             }
@@ -164,14 +167,24 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<V
     Ok(pairs.into_values().collect())
 }
 
+/// Whether the server has found that nothing is lost with `image`, except perhaps a location that it does not store.
+fn is_candidate(image: &DuplicateImage, group: &DuplicateGroup) -> bool {
+    let replaces_a_copy = || {
+        let mut others = group.images.iter();
+        others.any(|other| other.verdict() == Verdict::Redundant && other.preferred_id == image.id)
+    };
+    image.verdict() == Verdict::Redundant
+        || (image.review_reason() == ReviewReason::UnknownLocation && !replaces_a_copy())
+}
+
 /// Pairs `image` with its kept copy, or returns `None` if `args` does not select the image for removal. `group` has
-/// the IDs of all images in the same duplicate group.
+/// the IDs of all images in the same duplicate group. `is_redundant` is the result of [`is_candidate`].
 fn pair_with_kept_copy(
     image: &DuplicateImage,
+    is_redundant: bool,
     group: &Arc<HashSet<String>>,
     args: &CleanArgs,
 ) -> Option<DuplicatePair> {
-    let is_redundant = image.verdict() == Verdict::Redundant;
     let is_selected = if args.hidden {
         image.decision() == Decision::Hidden
     } else {

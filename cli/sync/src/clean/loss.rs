@@ -82,15 +82,16 @@ fn read_embedded_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Resul
     if kind::classify_name(&file.path) == FileKind::Video {
         return Ok(Attributes::new());
     }
+    Ok(decode_metadata(renderer, file).unwrap_or_default())
+}
+
+/// Decodes an image file, and returns its metadata, which includes its location and a hash of its pixels.
+fn decode_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Result<Attributes, SkipReason> {
     let is_file_cached = false;
     let first_page = 0;
-    let rendered = renderer.render(
-        &file.read_content()?,
-        is_file_cached,
-        first_page,
-        ImageSizeLimits::default().into(),
-    );
-    Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
+    let limits = ImageSizeLimits::default().into();
+    let rendered = renderer.render(&file.read_content()?, is_file_cached, first_page, limits);
+    Ok(from_json(&rendered.map_err(SkipReason::Unreadable)?.metadata))
 }
 
 /// Merges the embedded metadata of an image with that of its sidecars (metadata files next to the image).
@@ -114,30 +115,17 @@ fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
     merged
 }
 
-/// Checks at full resolution that two files show the same image, and that `kept` is the better one.
-/// Returns the embedded metadata of `redundant` and of `kept`.
+/// Checks that two files have the same pixels. Returns the embedded metadata of `redundant` and of `kept`.
 fn compare_pixels(
     renderer: &mut Renderer,
     redundant: &FileSnapshot,
     kept: &FileSnapshot,
 ) -> Result<[Attributes; 2], SkipReason> {
-    let comparison = renderer
-        .compare(&redundant.read_content()?, &kept.read_content()?)
-        .map_err(SkipReason::Unreadable)?;
-    if let Some((x, y)) = comparison.difference {
-        return Err(SkipReason::Differs { x, y });
-    }
-
-    let metadata = comparison.metadata.each_ref().map(from_json);
+    let metadata = [decode_metadata(renderer, redundant)?, decode_metadata(renderer, kept)?];
     let no_id = "";
     let [redundant_quality, kept_quality] = metadata.each_ref().map(|metadata| FileQuality::new(no_id, metadata));
-    if redundant_quality.pixel_count > kept_quality.pixel_count {
-        return Err(SkipReason::HasExtraData(vec!["pixels".to_owned()]));
+    if !kept_quality.has_same_pixels(&redundant_quality) {
+        return Err(SkipReason::Differs);
     }
-
-    if kept_quality.makes_redundant(&redundant_quality) && !comparison.may_be_upscaled {
-        Ok(metadata)
-    } else {
-        Err(SkipReason::MayBeOriginal)
-    }
+    Ok(metadata)
 }

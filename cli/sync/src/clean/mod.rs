@@ -1,7 +1,7 @@
 //! Implements `omma duplicates clean`, which moves redundant copies of image files to the trash or to another folder.
 //! It runs on the machine that has the files.
 //!
-//! The server proposes pairs of a redundant image and the copy to keep, but it has only compared thumbnails, and knows
+//! The server proposes pairs of a redundant image and the copy to keep, but it does not have the files, and knows
 //! nothing about the file system. A redundant file is therefore moved only if it passes all of these checks:
 //!
 //! - Both files exist, are distinct, and still have the indexed content (`check`).
@@ -9,7 +9,7 @@
 //! - No other application manages the file (`libraries`).
 //! - The kept file has the same extended attributes and sidecars, that is, companion files such as XMP (`guard`).
 //! - No link, annotation or document refers to the file (`dependencies`).
-//! - The kept file has all the pixel detail and embedded metadata of the redundant file (`loss`).
+//! - The kept file has the same pixels as the redundant file, and all of its embedded metadata (`loss`).
 //!
 //! [`Plan::execute`] records the planned moves in a journal, moves the files, and only then deletes the images from the
 //! collection. [`undo`] uses the journal to revert a run, even an interrupted one.

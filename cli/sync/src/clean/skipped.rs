@@ -48,10 +48,8 @@ pub enum SkipReason {
     PossiblyReferenced(PathBuf),
     #[error("it needs review: {0}")]
     NeedsReview(String),
-    #[error("a comparison at full resolution shows that it may be the original")]
-    MayBeOriginal,
-    #[error("the two images differ at full resolution, near the pixel {x}, {y}")]
-    Differs { x: u32, y: u32 },
+    #[error("its pixels differ from those of the kept file")]
+    Differs,
     #[error("it has data that the kept file lacks: {}", .0.join(", "))]
     HasExtraData(Vec<String>),
     #[error("a file or folder cannot be read: {0}")]

@@ -1,7 +1,7 @@
 //! Decides for each image in a duplicate group whether it is kept, is redundant, or needs a review.
 //!
 //! Users delete redundant images, so the rules are conservative. Images are visited from best to worst. An image is
-//! only redundant if a better image is kept, was compared with it directly, and has all of its content and metadata.
+//! only redundant if a better image is kept, has the same bytes or pixels, and has all of its metadata.
 //!
 //! Each group has one representative, with which every other member was compared. A member's relation is the result of
 //! that comparison, such as being a crop. An unedited copy differs from an image only in size and compression. Images
@@ -107,8 +107,8 @@ impl<'a> Candidate<'a> {
         self.decision != Decision::Hidden && !self.file().flag(MISSING_FLAG)
     }
 
-    /// Returns a sort key that is lowest for the best image to keep. `is_inferior` means that another copy is clearly
-    /// better.
+    /// Returns a sort key that is lowest for the best image to keep. `is_inferior` means that an unedited copy has
+    /// an advantage over this image.
     fn sort_key(&self, is_inferior: bool) -> impl Ord + use<'a> {
         let id = self.image.id.as_str();
         let relation = self.membership.relation.as_ref();
@@ -199,8 +199,6 @@ impl UneditedCopies {
 struct RankedCandidate<'g, 'a> {
     candidate: &'g Candidate<'a>,
     rank: usize,
-    /// Whether an unedited copy is clearly better than this image, for example because this image is upscaled.
-    is_inferior: bool,
 }
 
 /// Sorts the group from the best image to the worst.
@@ -224,11 +222,7 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UneditedCopies) -> Vec<Rank
     sorted_candidates
         .into_iter()
         .enumerate()
-        .map(|(rank, (candidate, is_inferior))| RankedCandidate {
-            candidate,
-            rank,
-            is_inferior,
-        })
+        .map(|(rank, (candidate, _))| RankedCandidate { candidate, rank })
         .collect()
 }
 
@@ -248,16 +242,19 @@ pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Ca
                 .flatten()
                 .take(MAX_COMPARISONS)
         };
-        // An inferior image can only make its byte-identical copies redundant, unless the user chose to keep it.
         let unedited_copies = copies
             .get(candidate.content_key())
-            .flat_map(|content_key| kept_with_content(*content_key))
-            .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
+            .flat_map(|content_key| kept_with_content(*content_key));
         let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_key())
             .chain(unedited_copies)
             .copied()
             .collect();
-        replacements.sort_unstable_by_key(|kept| kept.rank);
+        // Only the copies with the same bytes or pixels can make this image redundant, so they must not be cut off.
+        replacements.sort_unstable_by_key(|kept| {
+            let has_same_pixels = kept.candidate.content_key() == candidate.content_key()
+                || kept.candidate.quality.has_same_pixels(&candidate.quality);
+            (!has_same_pixels, kept.rank)
+        });
         replacements.truncate(MAX_COMPARISONS);
 
         let mut image = decide_verdict(candidate, &replacements, best_kept);

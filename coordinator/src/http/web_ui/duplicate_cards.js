@@ -32,6 +32,7 @@ const REVIEW_REASONS = {
   fine_detail: 'Fine details may differ.',
   same_file: 'This is a link to the same file.',
   last_copy: 'No other intact copy remains.',
+  unknown_location: 'Their locations may differ.',
 };
 
 /** @type {Record<string, string>} */
@@ -69,7 +70,7 @@ export function formatBytes(bytes) {
  * Explains why a duplicate needs review. Returns undefined if its listed differences already explain it.
  * @param {Rest.Duplicate} image
  */
-function describeReviewReason({ id, review_reason: reason, extras, relation }) {
+function describeReviewReason({ id, review_reason: reason, extras }) {
   // `extras` lists what this image has and the kept copy lacks.
   if (extras?.length === 1 && extras[0] === 'pixels') return 'Its higher resolution may hold more detail.';
   if (reason === 'extra_data') {
@@ -78,9 +79,6 @@ function describeReviewReason({ id, review_reason: reason, extras, relation }) {
       return name === 'taken' ? 'date' : name.replaceAll('_', ' ');
     });
     return `The kept copy lacks its ${labels.join(', ')}.`;
-  }
-  if (reason === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length) {
-    return 'One of them was saved by an image editor.';
   }
   return REVIEW_REASONS[reason];
 }

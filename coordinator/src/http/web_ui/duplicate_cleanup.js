@@ -45,7 +45,7 @@ export class CleanupDialog {
     el(
       'p',
       {},
-      'Run this on the machine that has the files. It compares each pair at full resolution, lists the files to remove, and asks for confirmation.',
+      'Run this on the machine that has the files. It checks each pair again, lists the files to remove, and asks for confirmation.',
     ),
     this.body,
     el('p', {}, 'Files are moved to the trash. Use ', el('code', {}, '--undo'), ' to restore them.'),
@@ -121,7 +121,7 @@ export class CleanupDialog {
         el(
           'p',
           {},
-          'To also remove edited versions and similar shots, add ',
+          'To also remove resized or edited versions and similar shots, add ',
           el('code', {}, '--even-if-different'),
           '.',
         ),

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use image::imageops::{FilterType, replace, resize};
-use image::{Rgb, RgbImage};
+use image::imageops::{FilterType, resize};
 use omma_client::attributes::string;
 use omma_client::proto::{Field, NewImage, VectorSpace};
 use omma_client::{embedding_update, image_from_content};
@@ -57,23 +56,9 @@ fn image_count(home: &Home) -> Result<usize> {
 async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_attributes() -> Result<()> {
     let home = Home::start("clean").await?;
     let folder = home.folder.join("photos");
-    // A mosaic has real detail at its full size, which an upscaled scene lacks.
-    let mut large = RgbImage::new(1200, 900);
-    for tile in 0..9_u32 {
-        let left = i64::from(tile % 3 * 400);
-        let top = i64::from(tile / 3 * 300);
-        replace(&mut large, &scene(u64::from(10 + tile)), left, top);
-    }
-
-    let large_file = jpeg(&large, 92)?;
-    let decoded = image::load_from_memory(&large_file)?.to_rgb8();
-    let small = resize(&decoded, 800, 600, FilterType::Triangle);
-    // This spot is too small to show in a thumbnail.
-    let mut retouched = small.clone();
-    let spot_color = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
-    for n in 0..4 {
-        retouched[(500 + n % 2, 400 + n / 2)] = spot_color;
-    }
+    let large_file = jpeg(&scene(10), 92)?;
+    let with_comment = super::with_segment(&large_file, 0xFE, "A comment");
+    let small = resize(&scene(10), 200, 150, FilterType::Triangle);
 
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
@@ -82,9 +67,9 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
         ("old/a,1.jpg.xmp", XMP_WITH_KEYWORD.into()),
         ("old/c.jpg", jpeg(&scene(1), 92)?),
         ("old/c.aae", "what Apple Photos has done to it".into()),
-        ("b.jpg", large_file),
-        ("old/a.jpg", jpeg(&small, 85)?),
-        ("old/d.jpg", jpeg(&retouched, 85)?),
+        ("b.jpg", with_comment),
+        ("old/a.jpg", large_file),
+        ("old/d.jpg", jpeg(&small, 85)?),
     ] {
         write(&folder.join(name), bytes)?;
     }
@@ -92,10 +77,10 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
     let before = snapshot(&folder)?;
     home.expect_success("index photos", "")?;
     home.expect_success("update a.jpg old/a,1.jpg --set price=5", "")?;
-    home.expect_success("duplicates", "4 copies are redundant")?;
+    home.expect_success("duplicates", "3 copies are redundant")?;
     let output = home.expect_failure("duplicates clean", "--yes")?;
     ensure!(
-        output.contains("2 files (") && output.contains("lacks: c.aae") && output.contains("differ at full resolution"),
+        output.contains("2 files (") && output.contains("lacks: c.aae"),
         "{output}"
     );
     ensure!(snapshot(&folder)? == before);

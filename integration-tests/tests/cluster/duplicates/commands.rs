@@ -53,7 +53,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
         "{images}"
     );
     ensure!(
-        pluck(images, "/verdict") == ["keep", "redundant", "review", "redundant", "review"],
+        pluck(images, "/verdict") == ["keep", "redundant", "review", "review", "review"],
         "{images}"
     );
     ensure!(

@@ -1,12 +1,13 @@
-//! `omma duplicates clean` moves identical and downscaled copies, but never a file that may be the original or that
-//! holds unique information. `integration-tests/python/redundant.py` measures the same on real photos.
+//! Only files with the same bytes or pixels as another are redundant, and `omma duplicates clean` never moves a file
+//! that may be the original or that holds unique information.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use image::imageops::{FilterType, resize};
+use image::imageops::{FilterType, resize, unsharpen};
 use image::{ImageFormat, RgbImage};
 use omma_integration_tests::images::{encode, jpeg, png, scene};
 
+use super::with_segment;
 use crate::home::Home;
 
 /// A file in the indexed folder.
@@ -15,7 +16,8 @@ struct TestFile {
     content: Bytes,
 }
 
-/// Indexes the files and cleans up duplicates. Returns for each file whether it still exists.
+/// Indexes the files and cleans up duplicates. Returns for each file whether it still exists. Fails if the server has
+/// called one of the remaining files redundant.
 async fn index_and_clean(test_name: &str, files: &[TestFile]) -> Result<Vec<bool>> {
     let home = Home::start(test_name).await?;
     let folder = home.folder.join("photos");
@@ -25,21 +27,19 @@ async fn index_and_clean(test_name: &str, files: &[TestFile]) -> Result<Vec<bool
     }
 
     home.expect_success("index photos", "")?;
-    home.expect_success("duplicates", "")?;
+    let groups = home.json("duplicates")?["groups"].take();
     home.expect_success("duplicates clean --to moved --yes", "Moved")?;
+
+    let groups = groups.as_array().into_iter().flatten();
+    for image in groups.filter_map(|group| group["images"].as_array()).flatten() {
+        let has_stayed = folder.join(image["id"].as_str().unwrap_or_default()).exists();
+        ensure!(!has_stayed || image["verdict"] != "redundant", "{image}");
+    }
     Ok(files.iter().map(|file| folder.join(&file.name).exists()).collect())
 }
 
 fn decode(content: &[u8]) -> Result<RgbImage> {
     Ok(image::load_from_memory(content)?.into_rgb8())
-}
-
-/// Inserts a segment after the start marker of a JPEG.
-fn with_segment(jpeg: &[u8], marker: u8, content: &str) -> Bytes {
-    let length = (content.len() as u16 + 2).to_be_bytes();
-    [&jpeg[..2], &[0xFF, marker], &length, content.as_bytes(), &jpeg[2..]]
-        .concat()
-        .into()
 }
 
 fn with_caption(jpeg: &[u8], translation: &str) -> Bytes {
@@ -50,28 +50,42 @@ fn with_caption(jpeg: &[u8], translation: &str) -> Bytes {
     with_segment(jpeg, 0xE1, &packet)
 }
 
+fn with_location(jpeg: &[u8], latitude: &str) -> Bytes {
+    let packet = format!(
+        "http://ns.adobe.com/xap/1.0/\0<rdf:RDF><rdf:Description><exif:GPSLatitude>{latitude}</exif:GPSLatitude>\
+         <exif:GPSLongitude>11,34E</exif:GPSLongitude></rdf:Description></rdf:RDF>"
+    );
+    with_segment(jpeg, 0xE1, &packet)
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn no_original_is_moved_in_favor_of_a_resaved_or_upscaled_copy() -> Result<()> {
+async fn no_original_is_moved_in_favor_of_a_resaved_or_resized_copy() -> Result<()> {
     let mut files = Vec::new();
     let mut should_stay = Vec::new();
     // Each original is compressed with these qualities in turn.
-    for (seed, qualities) in (1..).zip([&[15][..], &[96], &[60, 96], &[90, 70]]) {
+    for (seed, qualities) in (1..).zip([&[15][..], &[60, 96]]) {
         let mut original = png(&scene(seed))?;
         for quality in qualities {
             original = jpeg(&decode(&original)?, *quality)?;
         }
         let pixels = decode(&original)?;
+        let enlarged = resize(&pixels, 600, 450, FilterType::Lanczos3);
+        let mut retouched = pixels.clone();
+        retouched[(200, 150)][1] ^= 1;
 
         for (extension, content, stays) in [
             ("jpg", jpeg(&pixels, 75)?, true),
             ("jpg", jpeg(&pixels, 99)?, true),
             ("png", png(&pixels)?, true),
             ("webp", encode(&pixels, ImageFormat::WebP)?, true),
-            ("jpg", jpeg(&resize(&pixels, 600, 450, FilterType::Lanczos3), 95)?, true),
+            ("png", png(&retouched)?, true),
+            ("jpg", jpeg(&enlarged, 95)?, true),
+            ("jpg", jpeg(&unsharpen(&enlarged, 2.0, 0), 92)?, true),
+            ("png", png(&resize(&pixels, 500, 375, FilterType::Nearest))?, true),
             (
                 "jpg",
                 jpeg(&resize(&pixels, 200, 150, FilterType::CatmullRom), 85)?,
-                false,
+                true,
             ),
             ("jpg", original.clone(), true),
             ("jpg", original.clone(), false),
@@ -83,19 +97,6 @@ async fn no_original_is_moved_in_favor_of_a_resaved_or_upscaled_copy() -> Result
             should_stay.push(stays);
         }
     }
-
-    // The server cannot tell this upscaled copy from an original, so the comparison at full resolution has to.
-    let original = jpeg(&scene(5), 90)?;
-    let blocky = png(&resize(&decode(&original)?, 500, 375, FilterType::Nearest))?;
-    files.push(TestFile {
-        name: "98.jpg".into(),
-        content: original,
-    });
-    files.push(TestFile {
-        name: "99.png".into(),
-        content: blocky,
-    });
-    should_stay.extend([true, true]);
 
     let stayed = index_and_clean("clean-originals", &files).await?;
     let wrong: Vec<usize> = (0..files.len())
@@ -119,6 +120,15 @@ async fn no_name_and_no_embedded_metadata_is_lost() -> Result<()> {
         ("3c.jpg", photo(3)?, false),
         ("4a.jpg", with_segment(&photo(4)?, 0xFE, "A comment"), true),
         ("4b.jpg", with_segment(&photo(4)?, 0xEB, "An unknown block"), true),
+        // The collection stores no locations, so only the files show which of them differ.
+        ("5a.jpg", with_location(&photo(5)?, "48,8N"), true),
+        ("5b.jpg", with_location(&photo(5)?, "52,31N"), true),
+        (
+            "6a.jpg",
+            with_segment(&with_location(&photo(6)?, "48,8N"), 0xFE, "A comment"),
+            true,
+        ),
+        ("6b.jpg", with_location(&photo(6)?, "48,8N"), false),
     ];
     let files = cases.each_ref().map(|(name, content, _)| TestFile {
         name: (*name).to_owned(),

@@ -83,8 +83,6 @@ impl DecodeRequest<'_> {
     /// Like [`DecodeRequest::run`], but adds *forensics* to the metadata: measurements of the file's quality and hashes
     /// of its metadata. Duplicate detection uses them to choose which copy to keep.
     ///
-    /// This adds 1 to 2 ms. For a large JPEG that does not come straight from a camera, it doubles the decoding time.
-    ///
     /// # Errors
     /// Fails in the same cases as [`DecodeRequest::run`].
     pub fn run_with_forensics(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
@@ -120,7 +118,7 @@ impl DecodeRequest<'_> {
         let exif = decoded.exif.as_deref();
         let mut metadata = catch_panic(|| metadata::read(file, format, upright_size, exif)).unwrap_or_default();
         if mode == DecodeMode::Forensics {
-            let forensic_metadata = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
+            let forensic_metadata = catch_panic(|| metadata::evidence::collect(file, format, &decoded));
             metadata.extend(forensic_metadata.unwrap_or_default());
         }
         metadata.extend(decoded.metadata);

@@ -37,7 +37,6 @@ mod animation;
 mod background;
 mod channel_range;
 mod color;
-mod comparison;
 mod decode;
 mod decoders;
 mod error;
@@ -50,7 +49,6 @@ mod warnings;
 
 pub use channel_range::channel_range;
 pub use color::SrgbConversion;
-pub use comparison::Comparison;
 pub use decode::{DecodeRequest, DecodedImage, MAX_DECODE_BYTES_PER_PIXEL, catch_panic};
 pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;

@@ -1,7 +1,7 @@
 //! Sandboxed decoding for clients.
 //!
 //! A *rendition* is a small JPEG that a client uploads in place of an image that exceeds the server's limits, or in
-//! place of one page of a multi-page file. The same sandbox also renders previews and compares files.
+//! place of one page of a multi-page file. The same sandbox also renders previews.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,6 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
 use omma_sandbox::{Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
-use crate::comparison::{Comparison, compare};
 use crate::decode::{DecodeRequest, DecodedImage, area, catch_panic};
 use crate::decoders::{dicom, drawing, jpeg, pdf, tiff};
 use crate::error::DecodeError;
@@ -108,19 +107,6 @@ impl Renderer {
         Ok(rendition.jpeg)
     }
 
-    /// Compares the first pages of two duplicates at full resolution. `copy` would be deleted, and `kept` would stay.
-    ///
-    /// # Errors
-    /// Returns the reason if either file cannot be decoded, or if the sandbox fails.
-    pub fn compare(&mut self, copy: &[u8], kept: &[u8]) -> Result<Comparison, String> {
-        let request = Request::Compare { copy_bytes: copy.len() };
-        let is_same_file = false;
-        match self.send(&request, &[copy, kept].concat(), is_same_file)? {
-            (Response::Comparison(comparison), _) => Ok(comparison),
-            (other, _) => Err(other.into_error()),
-        }
-    }
-
     fn request_rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
         match self.send(request, file, is_same_file)? {
             (Response::Rendition(metadata), jpeg) => Ok(Rendition { jpeg, metadata }),
@@ -154,29 +140,15 @@ impl Renderer {
 
 #[derive(Serialize, Deserialize)]
 enum Request {
-    Inspect {
-        max_pixels: u64,
-    },
-    Render {
-        page: u32,
-        limits: RenditionLimits,
-    },
-    Preview {
-        page: u32,
-        size: u32,
-    },
-    /// The input is two concatenated files: the duplicate that would be deleted, which is `copy_bytes` long, and the
-    /// duplicate that would be kept.
-    Compare {
-        copy_bytes: usize,
-    },
+    Inspect { max_pixels: u64 },
+    Render { page: u32, limits: RenditionLimits },
+    Preview { page: u32, size: u32 },
 }
 
 #[derive(Serialize, Deserialize)]
 enum Response {
     Header { is_too_large: bool, pages: Option<u32> },
     Rendition(FileMetadata),
-    Comparison(Comparison),
     Failed(String),
 }
 
@@ -225,18 +197,6 @@ fn handle(request: Request, file: &[u8], reserve_memory: &mut dyn FnMut(u64)) ->
             let [width, height] = sides.map(|side| (side * u64::from(size) / long_side).clamp(1, side) as u32);
             let max_jpeg_bytes = 2 * MAX_AREA as usize;
             encode_rendition(image, (width, height), max_jpeg_bytes)
-        }
-        Request::Compare { copy_bytes } => {
-            let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
-            let copy = decode(copy, FULL_RESOLUTION, FIRST_PAGE, reserve_memory)?;
-
-            // A reservation replaces the previous one. The reservation for the second file must therefore also cover
-            // the pixels of `copy`, which stay in memory, and the resizing of one of the two images.
-            let held_bytes = 3 * copy.pixels.len() as u64;
-            let kept = decode(kept, FULL_RESOLUTION, FIRST_PAGE, &mut |bytes| {
-                reserve_memory(bytes + held_bytes)
-            })?;
-            Ok((Response::Comparison(compare([copy, kept])?), Vec::new()))
         }
     }
 }

@@ -1,8 +1,5 @@
-//! Image forensics for duplicate detection: measurements that tell an original from a degraded or edited copy.
-//!
-//! [`spectrum`], [`mean_color`] and [`is_page_of_text`] measure a single image. The server calls them while it decodes
-//! an upload, because it does not keep the file. [`first_difference`] and [`may_be_upscaled`] compare two images at
-//! full resolution, so they run on the client, which has both files. This crate does no I/O.
+//! Measurements of an image for duplicate detection. The server takes them while it decodes an upload, because it does
+//! not keep the file. This crate does no I/O.
 //!
 //! # Example
 //!
@@ -15,19 +12,12 @@
 #![forbid(unsafe_code)]
 
 mod color;
-mod difference;
-mod prediction;
-mod resampling;
-mod spectrum;
 #[cfg(test)]
 mod tests;
 mod text;
 
 pub use color::mean_color;
-pub use difference::{Tolerance, first_difference};
 use omma_resize::Pixels;
-pub use resampling::{downscale, may_be_upscaled};
-pub use spectrum::spectrum;
 pub use text::is_page_of_text;
 
 /// Returns the pixel at a position inside the image.

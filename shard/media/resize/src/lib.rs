@@ -7,7 +7,6 @@
 //! |---|---|
 //! | [`JpegReader`] | decode a whole image, and get an error if it is corrupt |
 //! | [`decode_jpeg_scaled`] | decode quickly at a fraction of the size |
-//! | [`decode_jpeg_region`] | decode a rectangle at full resolution |
 //! | [`decode_jpeg_lenient`] | recover as much as possible from a corrupt file |
 //!
 //! # Example
@@ -42,7 +41,7 @@ use libjpeg_turbo_rs::{DecodeLimits, Decoder};
 
 pub use fast_image_resize::{FilterType, ResizeAlg as Algorithm};
 pub use lenient::{RecoveredJpeg, decode_jpeg_lenient};
-pub use partial::{DecodedPixels, decode_jpeg_region, decode_jpeg_scaled};
+pub use partial::{DecodedPixels, decode_jpeg_scaled};
 pub use reader::{JpegError, JpegReader};
 
 /// The maximum number of scans in a progressive JPEG. Only files crafted for denial of service have more.

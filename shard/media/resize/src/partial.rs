@@ -1,4 +1,4 @@
-//! Decodes a JPEG partially: at a reduced scale, or only within a rectangle.
+//! Decodes a JPEG at a reduced scale.
 //!
 //! Only the common kinds of JPEG are supported here: lossy, Huffman-coded, 8-bit grayscale or YCbCr.
 //! [`JpegReader`](crate::JpegReader) supports more color spaces, and reports why a file cannot be decoded.
@@ -26,17 +26,6 @@ pub fn decode_jpeg_scaled(jpeg: &[u8], divisor: u32) -> Option<DecodedPixels> {
     let decoder = open_if_supported(jpeg)?;
     let scale = ScalingFactor::try_new(1, divisor).ok()?;
     decode_rgb(decoder.with_scale(scale))
-}
-
-/// Decodes the rectangle `[left, top, width, height]` of a JPEG at full resolution. `left` must be a multiple of 32.
-///
-/// This still reads all entropy-coded data, and may allocate 3 bytes for each pixel of the whole image.
-/// Returns `None` in the same cases as [`decode_jpeg_scaled`].
-pub fn decode_jpeg_region(jpeg: &[u8], region: [u32; 4]) -> Option<DecodedPixels> {
-    let mut decoder = open_if_supported(jpeg)?;
-    let [left, top, width, height] = region.map(|value| value as usize);
-    decoder.set_crop_region(left, top, width, height);
-    decode_rgb(decoder)
 }
 
 fn open_if_supported(jpeg: &[u8]) -> Option<Decoder<'_>> {

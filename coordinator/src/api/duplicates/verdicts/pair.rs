@@ -1,7 +1,7 @@
 //! Compares a copy with an image that is being kept, where the two differ at most in size and compression. The copy is
-//! redundant if deleting it would lose nothing. Otherwise, it needs a manual review.
+//! redundant only with proof that deleting it loses nothing: the same bytes or pixels, and no other data of its own.
 
-use omma_common::duplicates::{FileAttributesView, find_extra_data, metadata_item_count};
+use omma_common::duplicates::{FileAttributesView, find_extra_data, has_unknown_location, metadata_item_count};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, MISSING_FLAG, SYMLINK_FLAG};
 use omma_common::ids::video_of;
 use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};
@@ -32,8 +32,6 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     let is_link = copy.shares_file || copy.file().flag(SYMLINK_FLAG);
     let mut image = if is_link && !copy.file().flag(MISSING_FLAG) {
         review_verdict(kept, ReviewReason::SameFile)
-    } else if !has_same_pixels && may_be_edited(copy, kept) {
-        review_verdict(kept, ReviewReason::Edited)
     } else if !losses.is_empty() {
         DuplicateImage {
             extras: losses,
@@ -44,8 +42,11 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     } else if !is_identical && !kept.quality.is_intact {
         // The kept file is missing or damaged, so `copy` may be the last intact version.
         review_verdict(kept, ReviewReason::LastCopy)
-    } else if !is_identical && !kept.quality.makes_redundant(&copy.quality) {
+    } else if !has_same_pixels {
         review_verdict(kept, ReviewReason::Ambiguous)
+    } else if has_unknown_location(copy.file(), is_identical) {
+        // This reason comes last, because it tells `omma duplicates clean` that the location is the only doubt.
+        review_verdict(kept, ReviewReason::UnknownLocation)
     } else {
         DuplicateImage {
             verdict: Verdict::Redundant.into(),
@@ -60,20 +61,6 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
         kept.quality.advantage_over(&copy.quality).unwrap_or_default()
     });
     image
-}
-
-/// Returns whether either image may be an edited version of the other.
-///
-/// A difference in colors suggests an edit. So does a difference in the `software` metadata, provided that the copy
-/// still has its capture time: a copy that has lost this metadata was probably only re-exported. For `kept`, the
-/// software must be a known image editor. For `copy`, which might be deleted, any software counts, because the list of
-/// known editors is incomplete.
-fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
-    let software = copy.file().string("software");
-    let has_other_software =
-        software != kept.file().string("software") && (software.is_some() || kept.file().was_saved_by_editor());
-
-    (copy.file().has_recorded_date() && has_other_software) || copy.quality.has_different_colors(&kept.quality)
 }
 
 /// Returns whether the image may have important details, such as text, that a comparison of thumbnails cannot see.
@@ -128,8 +115,6 @@ fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identica
     let checks = [
         // The bounding boxes of objects in the image.
         (BOXES, !boxes.is_empty() && boxes != kept.file().string_list(BOXES)),
-        // A higher resolution counts as a loss even if the copy seems to be upscaled. The detection of upscaling is too
-        // unreliable to justify deleting a file.
         (
             "pixels",
             !is_identical && copy.quality.pixel_count > kept.quality.pixel_count,
@@ -145,6 +130,13 @@ fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identica
         (
             "name",
             !copy.file().flag(MISSING_FLAG) && (denotes_different_item || copy.name.has_terms_missing_from(&kept.name)),
+        ),
+        (
+            "supplied_values",
+            copy.image
+                .supplied_values
+                .iter()
+                .any(|(field, digest)| kept.image.supplied_values.get(field) != Some(digest)),
         ),
         // The kept image would expire, and be deleted, earlier than the copy.
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),

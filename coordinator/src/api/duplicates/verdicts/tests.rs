@@ -20,7 +20,7 @@ fn member(id: &str, content_id: i64, changes: Value) -> StoredImage {
     let side = 1200 / content_id;
     let mut file = json!({
         "format": "JPEG", "width": side, "height": side, "quality": 90,
-        "evidence.pixels": content_id, "evidence.spectrum": "50".repeat(16),
+        "evidence.pixels": content_id,
     });
     let file = file.as_object_mut().unwrap();
     file.extend(changes.as_object().unwrap().clone());
@@ -51,6 +51,14 @@ fn member(id: &str, content_id: i64, changes: Value) -> StoredImage {
         file_attributes: from_json(file),
         ..StoredImage::default()
     }
+}
+
+/// Extends the `changes` for [`member`], so that the image has the pixels of content 1.
+fn same_pixels(mut changes: Value) -> Value {
+    changes["width"] = 1200.into();
+    changes["height"] = 1200.into();
+    changes["evidence.pixels"] = 1.into();
+    changes
 }
 
 /// Returns two images with these IDs and content IDs. The first one is the representative.
@@ -85,7 +93,8 @@ fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
     let taken = "2020-01-01";
     for (content_id, changes, expected) in [
         (1, json!({ "taken": taken }), "b: Redundant with a"),
-        (2, json!({ "software": "a script" }), "b: Redundant with a"),
+        (2, same_pixels(json!({ "software": "a script" })), "b: Redundant with a"),
+        (2, json!({}), "b: Ambiguous"),
         (
             2,
             json!({ "keywords": ["x"], "rating": 5 }),
@@ -95,12 +104,7 @@ fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
         (1, json!({ "boxes": ["0,0,0.5,0.5"] }), "b: ExtraData boxes"),
         (2, json!({ "traits": ["animation"] }), "b: ExtraData animation"),
         (2, json!({ "page": 1, "pages": 2 }), "b: ExtraData pages"),
-        (
-            2,
-            json!({ "width": 2400, "height": 2400, "evidence.spectrum": "10".repeat(16) }),
-            "b: ExtraData pixels",
-        ),
-        (2, json!({ "taken": taken, "software": "a script" }), "b: Edited"),
+        (2, json!({ "width": 2400, "height": 2400 }), "b: ExtraData pixels"),
         (2, json!({ "traits": ["text"] }), "b: FineDetail"),
         (
             2,
@@ -120,12 +124,50 @@ fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
         (1, json!({ "link": true }), "b: SameFile"),
         (1, json!({ "evidence.identity": 7 }), "b: SameFile"),
     ] {
-        let original = member("a", 1, json!({ "taken": taken, "evidence.identity": 7 }));
+        let original = member(
+            "a",
+            1,
+            json!({ "taken": taken, "evidence.identity": 7, "evidence.native": 1 }),
+        );
         assert_eq!(
             summary(&[member("b", content_id, changes), original]),
             ["a: Keep", expected]
         );
     }
+}
+
+#[test]
+fn a_location_that_cannot_be_compared_needs_a_review() {
+    let unknown = json!({ "has_place": true });
+    let with_sidecar = json!({ "has_place": true, "evidence.sidecar_notes": [] });
+    let stored = json!({ "has_place": true, "place.latitude": 48.1, "place.longitude": 11.6 });
+
+    for (content_id, location, expected) in [
+        (1, &unknown, "b: Redundant with a"),
+        (1, &with_sidecar, "b: UnknownLocation"),
+        (2, &unknown, "b: UnknownLocation"),
+        (2, &stored, "b: Redundant with a"),
+    ] {
+        let members = [
+            member("a", 1, location.clone()),
+            member("b", content_id, same_pixels(location.clone())),
+        ];
+        assert_eq!(summary(&members), ["a: Keep", expected], "{location}");
+    }
+}
+
+#[test]
+fn one_of_two_identical_files_is_redundant_however_many_better_copies_exist() {
+    let last_content_id = 2 * MAX_COMPARISONS as i64;
+    let mut members = vec![member("a", 1, json!({}))];
+    members.extend((2..last_content_id).map(|n| member(&format!("m{n}"), n, json!({}))));
+    for id in ["x", "y"] {
+        let mut twin = member(id, last_content_id, json!({}));
+        twin.duplicate_state.membership.as_mut().unwrap().unedited_copies = (2..last_content_id).collect();
+        members.push(twin);
+    }
+
+    assert!(summary(&members).ends_with(&["x: Ambiguous".into(), "y: Redundant with x".into()]));
 }
 
 #[test]
@@ -145,6 +187,16 @@ fn other_attributes_and_alterations_need_a_review() {
         .push_differences(Difference::Mirrored);
 
     assert_eq!(summary(&members), ["a: Keep", "b: ExtraData sku", "c: Edited"]);
+}
+
+#[test]
+fn a_supplied_embedding_that_the_kept_image_lacks_needs_a_review() {
+    let mut members = pair(("a", 1), ("b", 1));
+    members[1].supplied_values.insert(20, blake3::hash(b"embedding"));
+    assert_eq!(summary(&members), ["a: Keep", "b: ExtraData supplied_values"]);
+
+    members[0].supplied_values = members[1].supplied_values.clone();
+    assert_eq!(summary(&members), ["a: Keep", "b: Redundant with a"]);
 }
 
 #[test]
@@ -183,7 +235,7 @@ fn an_image_is_preferred_to_its_mirrored_version_only_for_a_reason() {
     }
 
     assert_eq!(
-        summary(&[plain, mirrored, member("c", 3, json!({}))]),
+        summary(&[plain, mirrored, member("c", 1, json!({}))]),
         ["a: Keep", "b: Edited", "c: Redundant with a"]
     );
 }
@@ -264,7 +316,7 @@ fn identical_files_that_are_named_after_different_items_need_a_review() {
         assert!(identical.contains(expected), "{identical:?}");
 
         let downscaled = summary(&pair((kept, 1), (copy, 2)));
-        assert!(downscaled.contains(&redundant), "{downscaled:?}");
+        assert!(downscaled.contains(&format!("{copy}: Ambiguous")), "{downscaled:?}");
     }
 }
 
@@ -335,7 +387,7 @@ proptest! {
             let kept = file(&redundant.preferred_id);
             prop_assert!(images.iter().any(|image| image.id == redundant.preferred_id && image.keep));
             prop_assert!(!kept.flag(MISSING_FLAG));
-            prop_assert!(kept.integer("width") >= copy.integer("width"));
+            prop_assert_eq!(kept.integer("evidence.pixels"), copy.integer("evidence.pixels"));
             prop_assert!(kept.string_list("keywords").len() >= copy.string_list("keywords").len());
         }
 

@@ -1,4 +1,4 @@
-//! Checks on random folders that cleaning keeps the best version of every image, and that undoing restores every byte.
+//! Checks on random folders that cleaning keeps every version of every image, and that undoing restores every byte.
 //! Files change after indexing, the destination may be another file system or run out of space, and both commands get
 //! killed.
 
@@ -66,8 +66,7 @@ impl Fixture {
         Ok(())
     }
 
-    /// Lists what must not be lost: working links, each scene's keyword, and each version that is not a downscaled copy
-    /// of another.
+    /// Lists what must not be lost: working links, each scene's keyword, and each version.
     fn unique_content(&self, folder: &Path) -> Result<HashSet<String>> {
         let entries = snapshot(folder)?;
         let mut items = HashSet::new();
@@ -90,9 +89,8 @@ impl Fixture {
                     .map(|(path, _)| path)
             };
             let has_version = |version: &usize| files(*version).next().is_some();
-            let is_valuable = |version: &usize| *version != 3 || !(has_version(&0) || has_version(&2));
-            let valuable_versions = (0..4).filter(has_version).filter(is_valuable);
-            items.extend(valuable_versions.map(|version| format!("version {version} of {number}")));
+            let existing_versions = (0..4).filter(has_version);
+            items.extend(existing_versions.map(|version| format!("version {version} of {number}")));
             let is_tagged = (0..4)
                 .flat_map(files)
                 .any(|path| !path.is_symlink() && path.with_extension("xmp").exists());

@@ -141,16 +141,6 @@ fn is_metadata(code: u8) -> bool {
     code != marker::APP14 && matches!(code, marker::APP0..=marker::APP15 | marker::COM)
 }
 
-/// Returns a copy of `jpeg` whose frame header declares this `height`, so that a decoder stops after that many rows.
-pub(crate) fn with_height(jpeg: &[u8], height: u32) -> Option<Vec<u8>> {
-    let offset = Header::parse(jpeg)?.height_offset?;
-    let height = u16::try_from(height).ok()?;
-
-    let mut copy = jpeg.to_vec();
-    copy.get_mut(offset..offset + 2)?.copy_from_slice(&height.to_be_bytes());
-    Some(copy)
-}
-
 /// Everything that precedes the data of the first scan.
 #[derive(Default)]
 struct Header<'a> {
@@ -161,8 +151,6 @@ struct Header<'a> {
     scan_component_count: u8,
     /// The largest width and the largest height in any frame header.
     size: (u32, u32),
-    /// The file offset of the height in the last frame header.
-    height_offset: Option<usize>,
     /// The first entries of the luma quantization table, from which the JPEG quality is estimated.
     luma_steps: Option<LumaSteps>,
     /// A hash of all segments other than metadata, such as the quantization tables and the frame header.
@@ -203,7 +191,6 @@ impl<'a> Header<'a> {
                     header.is_progressive |= code == marker::SOF2;
                     header.size = (header.size.0.max(width), header.size.1.max(height));
                     header.component_count = component_count;
-                    header.height_offset = Some(jpeg.len() - after_marker.len() + 3);
                 }
                 marker::DQT => header.luma_steps = luma_steps(&segment[2..]).or(header.luma_steps),
                 marker::SOS => {

@@ -1,4 +1,4 @@
-//! Takes forensic measurements of a file, such as its JPEG quality, power spectrum and pixel hash.
+//! Takes forensic measurements of a file, such as its JPEG quality and pixel hash.
 //!
 //! They are stored as file attributes, mostly under `evidence.*`. `omma_common::duplicates` uses them to decide which
 //! of two duplicates is the better copy, and whether the other one can be deleted without loss.
@@ -6,12 +6,12 @@
 use image::RgbImage;
 use image::metadata::Orientation;
 use memchr::memmem;
-use omma_forensics::{is_page_of_text, mean_color, spectrum};
-use omma_resize::{DecodedPixels, Pixels, decode_jpeg_region};
+use omma_forensics::{is_page_of_text, mean_color};
+use omma_resize::Pixels;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{FileMetadata, digests, from_entries};
-use crate::decode::{DecoderOutput, WORKING_MEMORY_BYTES, area};
+use crate::decode::DecoderOutput;
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
@@ -24,13 +24,11 @@ pub(super) const IS_NATIVE_SIZE_ATTRIBUTE: &str = "evidence.native";
 const HAS_ORIENTATION_TAG: &str = "evidence.upright";
 /// The attribute that holds the image's mean color.
 const MEAN_COLOR_ATTRIBUTE: &str = "evidence.tint";
-/// The memory to budget for each pixel that the JPEG decoder processes. Its RGB output takes three of these bytes.
-const DECODER_BYTES_PER_PIXEL: u64 = 4;
 /// The signatures (`ftyp` box type and brand) of the videos that phones append to motion photos.
 const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
-/// Measures a file. `decoded` is not rotated upright yet, and `metadata` is the result of [`super::read`].
-pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, metadata: &FileMetadata) -> FileMetadata {
+/// Measures a file. `decoded` is not rotated upright yet.
+pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput) -> FileMetadata {
     // Quality is on the JPEG scale. Formats that are normally lossless get the maximum of 100.
     let quality = match format {
         Format::Jpeg => jpeg::estimate_quality(file),
@@ -40,20 +38,10 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
     let traits = traits(file, format, decoded);
     let is_rotated = decoded.orientation != Orientation::NoTransforms;
 
-    let spectrum = match decoded.reduction {
-        None => spectrum(as_pixels(&decoded.pixels), central_region(decoded.pixels.dimensions())),
-        // The image was decoded at a reduced size, so measuring its spectrum requires a second decoding. The spectrum
-        // serves to detect upscaling, so skip that work if the image still has the size that its camera recorded.
-        Some(_) if metadata.get(IS_NATIVE_SIZE_ATTRIBUTE) == Some(&1.into()) => None,
-        Some(reduction) => large_jpeg_spectrum(file, reduction.full_size),
-    };
-    let spectrum_hex = spectrum.map(|levels| format!("{:032x}", u128::from_be_bytes(levels)));
-
     let mut evidence = from_entries([
         ("quality", quality.map(Into::into)),
         ("traits", (!traits.is_empty()).then(|| traits.into())),
         ("evidence.pixels", Some(pixel_hash(file, format, decoded).into())),
-        ("evidence.spectrum", spectrum_hex.map(Into::into)),
         (MEAN_COLOR_ATTRIBUTE, Some(packed_mean_color(decoded).into())),
         (HAS_ORIENTATION_TAG, is_rotated.then(|| 1.into())),
     ]);
@@ -62,7 +50,7 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
 }
 
 /// Borrows the pixels of an image.
-pub(crate) fn as_pixels(image: &RgbImage) -> Pixels<'_> {
+fn as_pixels(image: &RgbImage) -> Pixels<'_> {
     Pixels {
         width: image.width(),
         height: image.height(),
@@ -141,48 +129,6 @@ fn packed_mean_color(decoded: &DecoderOutput) -> i64 {
     mean_color(&grid)
         .iter()
         .fold(0, |packed, mean| packed << 16 | i64::from(*mean))
-}
-
-/// Returns the left, top, width and height of the central region, which shows the same content in rotated and scaled
-/// copies.
-fn central_region((width, height): (u32, u32)) -> [u32; 4] {
-    [width / 4, height / 4, width / 2, height / 2]
-}
-
-/// Decodes the center of a JPEG at full size, and returns its power spectrum, with one byte for each of 16 frequencies.
-/// Returns `None` if decoding would exceed the working memory limit.
-fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
-    let [left, top, width, height] = central_region(size);
-    // The decoder processes whole rows, from the top of the image to the bottom of the central region.
-    let decoded_size = (size.0, top + height);
-    let pixel_bytes = DECODER_BYTES_PER_PIXEL * area(decoded_size);
-    if pixel_bytes + Markers::parse(file).coefficient_bytes(decoded_size) > WORKING_MEMORY_BYTES {
-        return None;
-    }
-
-    // The decoded region must begin at a multiple of 32 pixels.
-    let left_margin = left % 32;
-    let top_margin = top % 32;
-    let region = [
-        left - left_margin,
-        top - top_margin,
-        width + left_margin,
-        height + top_margin,
-    ];
-    let DecodedPixels {
-        size: region_size,
-        rgb: bytes,
-    } = decode_jpeg_region(&jpeg::with_height(file, top + height)?, region)?;
-    if region_size != (region[2], region[3]) {
-        return None;
-    }
-
-    let image = Pixels {
-        width: region_size.0,
-        height: region_size.1,
-        bytes: &bytes,
-    };
-    spectrum(image, [left_margin, top_margin, width, height])
 }
 
 #[cfg(test)]
