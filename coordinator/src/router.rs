@@ -19,9 +19,11 @@ use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::{SLOTS_MOVED_KEY, is_transient};
 use crate::node_client::{NodeClient, NodeRequest, RequestKind};
+use crate::scatter::coverage::fan_out_timeout;
 use crate::scatter::read_consistency::ReadConsistency;
 use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
+use crate::scatter::skipped_groups::SkippedGroups;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
 ///
@@ -141,9 +143,45 @@ impl GroupReader<'_> {
         request: &R,
         allow_partial: bool,
     ) -> Result<GroupResults<R::Response>, ApiError> {
+        self.scatter_except(request, allow_partial, None).await
+    }
+
+    /// Sends a read that prepares a search to every group that owns slots, and returns the responses.
+    ///
+    /// # Errors
+    /// Fails like [`Self::scatter_or_fail`], unless the request accepts partial results: see [`SkippedGroups`].
+    pub(crate) async fn scatter_auxiliary<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
+        let Some(skipped) = self.context.skipped_groups.as_deref() else {
+            return self.scatter_or_fail(request).await;
+        };
+
+        // An unresponsive group must leave time for the retrieval.
+        let allow_partial = true;
+        let deadline = self.context.deadline;
+        let timeout = fan_out_timeout(deadline.remaining() / 3, allow_partial);
+        let reader = GroupReader {
+            context: &self.context.with_deadline(deadline.capped_at(timeout)),
+            ..self
+        };
+        let mut responses = Vec::new();
+        for (group, result) in reader.scatter_except(request, allow_partial, Some(skipped)).await? {
+            responses.extend(skipped.record(group, result)?);
+        }
+        Ok(responses)
+    }
+
+    async fn scatter_except<R: ScatterRequest>(
+        self,
+        request: &R,
+        allow_partial: bool,
+        skipped: Option<&SkippedGroups>,
+    ) -> Result<GroupResults<R::Response>, ApiError> {
         let deadline = self.context.deadline;
         let send = |map: Arc<ClusterMap>| async move {
-            let groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
+            let mut groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
+            if let Some(skipped) = skipped {
+                groups.retain(|group| !skipped.contains(group.group_id));
+            }
             // A budget limits how long a group's request is retried. If partial results are allowed, the budgets are
             // linked, so that retries to an unavailable group stop soon after all other groups have responded.
             let budgets = if allow_partial {

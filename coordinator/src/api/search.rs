@@ -25,7 +25,7 @@ const MAX_BATCH_FILTER_BYTES: usize = 4 << 20;
 const MAX_BATCH_TOTAL: usize = MAX_QUERIES * DEFAULT_MAX_TOTAL;
 
 pub(super) async fn search_one(
-    context: Context,
+    mut context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::SearchRequest>,
 ) -> Result<pb::SearchResponse, ApiError> {
@@ -35,6 +35,7 @@ pub(super) async fn search_one(
         request.include_thumbnail,
     )?;
     options.allow_partial = request.allow_partial;
+    context.skipped_groups = request.allow_partial.then(Arc::default);
     let read_consistency = &validate::read_consistency(request.consistency, &request.session_tokens)?;
     let reader = GroupReader {
         context: &context,
@@ -77,7 +78,7 @@ pub(super) async fn search_one(
 }
 
 pub(super) async fn batch_search(
-    context: Context,
+    mut context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::BatchSearchRequest>,
 ) -> Result<pb::BatchSearchResponse, ApiError> {
@@ -88,6 +89,7 @@ pub(super) async fn batch_search(
         request.include_thumbnail,
     )?;
     options.allow_partial = request.allow_partial;
+    context.skipped_groups = request.allow_partial.then(Arc::default);
     let read_consistency = &validate::read_consistency(request.consistency, &request.session_tokens)?;
     let reader = GroupReader {
         context: &context,

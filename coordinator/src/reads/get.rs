@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::FieldId;
+use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::{FieldView, values};
 use omma_proto::internal::v1::{self as node, GroupImage};
 
 use crate::cluster_map::ClusterMap;
 use crate::router::GroupReader;
 use crate::router::moves::{partition_by_group, retry_if_moved};
+use crate::scatter::coverage::fan_out_timeout;
 use crate::scatter::retry_budget::RetryBudget;
+use crate::scatter::skipped_groups::SkippedGroups;
 
 /// The number of images to read at a time while filling a response, if they include thumbnails or embeddings.
 pub(crate) const BATCH_SIZE_WITH_BLOBS: usize = 100;
@@ -20,9 +22,9 @@ pub(crate) const BATCH_SIZE_WITH_BLOBS: usize = 100;
 /// 1,000 IDs per request then takes three batches.
 pub(crate) const BATCH_SIZE_WITHOUT_BLOBS: usize = 334;
 
-/// Reads one image with the values of `field_ids`. Fails if it does not exist.
+/// Reads one image with the values of `field_ids`. Fails if it does not exist, or if its group does not respond.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
-    images(reader, &[id.to_owned()], field_ids)
+    read(reader, &[id.to_owned()], field_ids, None)
         .await?
         .pop()
         .ok_or_else(|| not_found(id))
@@ -70,10 +72,21 @@ pub(crate) async fn embeddings(
 }
 
 /// Returns the images that exist, in the order of `ids`. An ID that occurs twice is returned twice.
+///
+/// If the request accepts partial results, the images of a group that fails are omitted: see [`SkippedGroups`].
 pub(crate) async fn images(
     reader: GroupReader<'_>,
     ids: &[String],
     field_ids: &[FieldId],
+) -> Result<Vec<GroupImage>, ApiError> {
+    read(reader, ids, field_ids, reader.context.skipped_groups.as_deref()).await
+}
+
+async fn read(
+    reader: GroupReader<'_>,
+    ids: &[String],
+    field_ids: &[FieldId],
+    skipped: Option<&SkippedGroups>,
 ) -> Result<Vec<GroupImage>, ApiError> {
     let GroupReader {
         context,
@@ -93,7 +106,7 @@ pub(crate) async fn images(
                         min_applied_index: read_consistency.min_applied_index(group),
                         client: context.client.0,
                     };
-                    reader.send_to_group(group, RetryBudget::independent(context.deadline), request)
+                    read_group(reader, group, request, skipped)
                 }),
         )
     };
@@ -102,8 +115,35 @@ pub(crate) async fn images(
 
     let images_by_id: HashMap<String, GroupImage> = responses
         .into_iter()
+        .flatten()
         .flat_map(|response| response.images)
         .map(|image| (image.id.clone(), image))
         .collect();
     Ok(ids.iter().filter_map(|id| images_by_id.get(id).cloned()).collect())
+}
+
+/// Returns the response of one group, or `None` if the group is added to `skipped`, or already is.
+async fn read_group(
+    reader: GroupReader<'_>,
+    group: GroupId,
+    request: node::GetImagesRequest,
+    skipped: Option<&SkippedGroups>,
+) -> Result<Option<node::GetImagesResponse>, ApiError> {
+    let mut deadline = reader.context.deadline;
+    if let Some(skipped) = skipped {
+        if skipped.contains(group) {
+            return Ok(None);
+        }
+        let allow_partial = true;
+        deadline = deadline.capped_at(fan_out_timeout(deadline.remaining(), allow_partial));
+    }
+
+    let response = reader.send_to_group(group, RetryBudget::independent(deadline), request);
+    match skipped {
+        Some(skipped) => skipped.record(
+            group,
+            deadline.run("the request to a shard group", response).await.flatten(),
+        ),
+        None => response.await.map(Some),
+    }
 }

@@ -11,7 +11,6 @@ use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
 use omma_proto::v1::Filter;
 
-use super::list;
 use crate::router::GroupReader;
 
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
@@ -21,7 +20,7 @@ use crate::router::GroupReader;
 /// the image in the results.
 ///
 /// # Errors
-/// Fails if a shard group does not respond.
+/// Fails if a shard group does not respond, unless the request accepts partial results.
 pub(crate) async fn rewrite_filter(
     reader: GroupReader<'_>,
     filter: Option<Filter>,
@@ -63,8 +62,8 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
         count: 1,
         ..Default::default()
     };
-    let (images, _) = list::read_merged_page(reader, &request).await?;
-    Ok(!images.is_empty())
+    let pages = reader.scatter_auxiliary(&request).await?;
+    Ok(pages.iter().any(|page| !page.images.is_empty()))
 }
 
 /// Finds the kept copies that marked images refer to, but that do not exist or do not satisfy `request`. Each kept copy
@@ -73,7 +72,7 @@ async fn find_missing_kept_copies(
     reader: GroupReader<'_>,
     request: &GetKeptCopiesRequest,
 ) -> Result<OrphanedKeys, ApiError> {
-    let responses = reader.scatter_or_fail(request).await?;
+    let responses = reader.scatter_auxiliary(request).await?;
     reader
         .context
         .run_blocking(move || OrphanedKeys::from_responses(&responses))

@@ -38,6 +38,16 @@ pub(crate) fn coverage(total_groups: usize, failures: &[(GroupId, ApiError)]) ->
     }
 }
 
+/// Adds the failures of another read for the same response to `coverage`. Each group is listed once.
+pub(crate) fn add_failures(coverage: &mut Coverage, other: Coverage) {
+    for failure in other.failures {
+        if coverage.failures.iter().all(|known| known.group_id != failure.group_id) {
+            coverage.failures.push(failure);
+            coverage.successful_groups = coverage.successful_groups.saturating_sub(1);
+        }
+    }
+}
+
 /// Succeeds if all groups responded, or if `allow_partial` is set and at least one did.
 pub(crate) fn check_coverage(
     total_groups: usize,
@@ -107,6 +117,24 @@ mod tests {
             (coverage.failures[0].group_id, coverage.failures[0].code),
             (2, tonic::Code::Unavailable as i32)
         );
+    }
+
+    #[test]
+    fn a_group_that_fails_in_several_reads_is_reported_once() {
+        let failure = |&group_id: &u32| GroupFailure {
+            group_id,
+            ..Default::default()
+        };
+        let without = |group_ids: &[u32]| Coverage {
+            total_groups: 4,
+            successful_groups: 4 - group_ids.len() as u32,
+            failures: group_ids.iter().map(failure).collect(),
+        };
+
+        let mut coverage = without(&[1]);
+        add_failures(&mut coverage, without(&[1, 3]));
+        add_failures(&mut coverage, without(&[]));
+        assert_eq!(coverage, without(&[1, 3]));
     }
 
     #[test]

@@ -6,3 +6,4 @@ pub(crate) mod hedge;
 pub(crate) mod read_consistency;
 pub(crate) mod replica;
 pub(crate) mod retry_budget;
+pub(crate) mod skipped_groups;

@@ -21,6 +21,7 @@ use super::{PageToken, SearchOptions, execute, plan_page};
 use crate::cluster_map::Collection;
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
+use crate::scatter::coverage::add_failures;
 
 /// The default of `ObjectQuery.min_score`. It is lower than that of a field, because a user can ignore a wrong box, but
 /// cannot choose a missing one.
@@ -186,37 +187,4 @@ async fn search_object(
     };
     let plan = plan_page(reader, options, &cropped_query, token).await?;
     Ok(execute(reader, &[plan], options).await?.pop().unwrap_or_default())
-}
-
-/// Reports a shard group as failed if it is missing from the hits of any object.
-fn add_failures(coverage: &mut pb::Coverage, object_coverage: pb::Coverage) {
-    for failure in object_coverage.failures {
-        if coverage.failures.iter().all(|known| known.group_id != failure.group_id) {
-            coverage.failures.push(failure);
-            coverage.successful_groups = coverage.successful_groups.saturating_sub(1);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_group_that_fails_for_any_object_is_reported_once() {
-        let failure = |&group_id: &u32| pb::GroupFailure {
-            group_id,
-            ..Default::default()
-        };
-        let without = |group_ids: &[u32]| pb::Coverage {
-            total_groups: 4,
-            successful_groups: 4 - group_ids.len() as u32,
-            failures: group_ids.iter().map(failure).collect(),
-        };
-
-        let mut coverage = without(&[1]);
-        add_failures(&mut coverage, without(&[1, 3]));
-        add_failures(&mut coverage, without(&[]));
-        assert_eq!(coverage, without(&[1, 3]));
-    }
 }

@@ -59,7 +59,7 @@ impl PlanResult {
             has_more,
             encoding_error,
             keyword_statistics,
-            response,
+            mut response,
             ..
         } = self;
         if let Some(error) = encoding_error {
@@ -95,6 +95,10 @@ impl PlanResult {
                     fitting_count += 1;
                 }
             }
+        }
+
+        if let Some(skipped) = &reader.context.skipped_groups {
+            skipped.add_to(response.coverage.get_or_insert_default());
         }
 
         *remaining_bytes = remaining_bytes.saturating_sub(page_bytes);

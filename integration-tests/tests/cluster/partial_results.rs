@@ -9,6 +9,7 @@ use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{png, scene};
 use omma_integration_tests::rpc_faults::{FaultExtent, RpcFaults};
+use omma_proto::v1::query::Target;
 use omma_proto::v1::{
     BatchSearchRequest, CountImagesRequest, DecideDuplicatesRequest, Filter, Hit, JobState, ListImagesRequest, Query,
     RecommendRequest, SearchRequest, SearchResponse,
@@ -35,8 +36,10 @@ enum Read {
 enum Outcome {
     /// The response claims to be complete. The strings describe its content.
     Complete(Vec<String>),
-    /// The response is an error, or its coverage names a failed group.
-    ReportedFailure,
+    /// The response's coverage names a failed group.
+    Partial,
+    /// The response is an error.
+    Failed,
 }
 
 impl Read {
@@ -48,10 +51,20 @@ impl Read {
             Self::List(filter) => list(client, filter).await.map(Some),
             Self::Count(filter) => count(client, filter).await.map(Some),
         };
-        content
-            .ok()
-            .flatten()
-            .map_or(Outcome::ReportedFailure, Outcome::Complete)
+        match content {
+            Ok(content) => content.map_or(Outcome::Partial, Outcome::Complete),
+            Err(_) => Outcome::Failed,
+        }
+    }
+
+    /// Whether the read accepts partial results, and needs no particular image. No single node can then make it fail.
+    fn must_succeed(&self) -> bool {
+        let needs_no_image = |query: &Query| !matches!(query.target, Some(Target::ImageId(_)));
+        match self {
+            Self::Search { query, allow_partial } => *allow_partial && needs_no_image(query),
+            Self::BatchSearch(queries) => queries.iter().all(needs_no_image),
+            _ => false,
+        }
     }
 }
 
@@ -192,7 +205,13 @@ fn reads() -> Result<Vec<Read>> {
         ..query::image_id("original-3", 3)
     };
 
+    let visible = Query {
+        diversity: Some(0.5),
+        ..query::with_filter(text.clone(), visible_on_shelf.clone())
+    };
+
     let mut reads = vec![
+        Read::BatchSearch(vec![visible.clone()]),
         Read::Search {
             query: Box::new(text.clone()),
             allow_partial: false,
@@ -204,7 +223,7 @@ fn reads() -> Result<Vec<Read>> {
         Read::Count(Some(on_shelf)),
         Read::Count(Some(visible_on_shelf)),
     ];
-    for query in [text, filtered, grouped, diverse] {
+    for query in [text, filtered, grouped, diverse, visible] {
         reads.push(Read::Search {
             query: Box::new(query),
             allow_partial: true,
@@ -243,11 +262,12 @@ async fn a_read_is_complete_or_says_so_whichever_internal_request_fails() -> Res
                 let outcome = read.send(&client).await;
                 let methods = faults.reset();
 
+                let is_reported = outcome == Outcome::Partial || (outcome == Outcome::Failed && !read.must_succeed());
                 ensure!(
-                    outcome == expected || outcome == Outcome::ReportedFailure,
+                    outcome == expected || is_reported,
                     "request {n} of {methods:?} failed ({extent:?}), and {read:?} returned {outcome:?} instead of {expected:?}"
                 );
-                reported_count += usize::from(outcome == Outcome::ReportedFailure);
+                reported_count += usize::from(is_reported);
                 let Some(method) = methods.get(n - 1) else { break };
                 failed_methods.insert(method.clone());
             }
