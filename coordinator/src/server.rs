@@ -161,9 +161,10 @@ async fn run_until_shutdown(
             tracing::warn!(after = ?DRAIN_TIMEOUT, "some requests were still running at the end of the shutdown");
             Ok(())
         }
-        // These background loops refresh the cluster map and poll for subscription events while the servers run.
+        // These background loops run as long as the servers do.
         () = coordinator.cluster.poll(args.poll_interval) => Ok(()),
         () = coordinator.event_poll.run(&coordinator.cluster) => Ok(()),
+        () = crate::api::keep_maps_current(&coordinator) => Ok(()),
     }
 }
 

@@ -43,7 +43,7 @@ mod tests;
 
 pub use hubness::demote_hubs;
 pub use interests::{Interest, cluster_interests, interleave_by_weight, nearest_neighbor};
-pub use map::{Cluster, Landmark, Layout, compute_layout};
+pub use map::{Cluster, Landmark, Layout, apply_pca, compute_layout, fit_pca};
 pub use metrics::RetrievalMetrics;
 pub use mmr::select_by_mmr;
 pub use model_selection::{Evaluation, LearningResult, MIN_CLASSES, MIN_IMAGES, SelectedModel, learn_projection};

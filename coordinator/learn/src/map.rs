@@ -4,6 +4,7 @@ mod clusters;
 mod neighbors;
 mod umap;
 
+use nalgebra::DVector;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -62,11 +63,7 @@ pub struct Landmark {
 pub fn compute_layout(embeddings: &[Vec<f32>], component_count: usize) -> Layout {
     let mut rng = SmallRng::seed_from_u64(1);
 
-    let mut centered = stack_columns(embeddings);
-    let mean = centered.column_mean();
-    for mut column in centered.column_iter_mut() {
-        column -= &mean;
-    }
+    let (mean, centered) = center(embeddings);
     let components = principal_components(&centered, component_count, &mut rng);
     let projected = pairwise_dot_products(&components, &centered);
 
@@ -91,6 +88,50 @@ pub fn compute_layout(embeddings: &[Vec<f32>], component_count: usize) -> Layout
         landmarks,
         clusters: summarize_clusters(&positions, &labels),
     }
+}
+
+/// Fits the PCA of a map without laying it out. The result has the format of [`Layout::projection`].
+///
+/// # Panics
+/// May panic if `embeddings` is empty.
+pub fn fit_pca(embeddings: &[Vec<f32>], component_count: usize) -> Vec<f32> {
+    let (mean, centered) = center(embeddings);
+    let components = principal_components(&centered, component_count, &mut SmallRng::seed_from_u64(1));
+    [mean.as_slice(), components.as_slice()].concat()
+}
+
+/// Returns [`Landmark::projected`] for each embedding. `projection` has the format of [`Layout::projection`].
+///
+/// # Panics
+/// Panics if the embeddings do not have the dimension of the projection.
+pub fn apply_pca(projection: &[f32], embeddings: &[Vec<f32>]) -> Vec<Vec<f32>> {
+    let Some(dimension) = embeddings.first().map(Vec::len) else {
+        return Vec::new();
+    };
+    let (mean, components) = projection.split_at(dimension);
+    let components = Matrix::from_column_slice(dimension, components.len() / dimension, components);
+
+    let centered = subtract(stack_columns(embeddings), &DVector::from_column_slice(mean));
+    let projected = pairwise_dot_products(&components, &centered);
+    projected
+        .column_iter()
+        .map(|column| column.as_slice().to_vec())
+        .collect()
+}
+
+/// Returns the mean of the embeddings, and a column with each embedding's difference from it.
+fn center(embeddings: &[Vec<f32>]) -> (DVector<f32>, Matrix) {
+    let columns = stack_columns(embeddings);
+    let mean = columns.column_mean();
+    let centered = subtract(columns, &mean);
+    (mean, centered)
+}
+
+fn subtract(mut columns: Matrix, mean: &DVector<f32>) -> Matrix {
+    for mut column in columns.column_iter_mut() {
+        column -= mean;
+    }
+    columns
 }
 
 /// Computes the mean position of each cluster. `labels` holds the cluster of each position.
@@ -155,8 +196,6 @@ fn squared_distance([ax, ay]: Point, [bx, by]: Point) -> f32 {
 
 #[cfg(test)]
 mod tests {
-    use nalgebra::DVector;
-
     use super::*;
 
     #[test]

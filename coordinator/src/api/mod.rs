@@ -14,5 +14,6 @@ mod rpc;
 mod search;
 mod subscriptions;
 
+pub(crate) use self::collections::map_upkeep::run as keep_maps_current;
 pub(crate) use self::routes::RPC_TABLE;
 pub(crate) use self::rpc::{Api, transport_errors};

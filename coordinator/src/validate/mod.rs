@@ -34,6 +34,7 @@ pub(crate) use self::boosts::boosts;
 pub(crate) use self::derived::check_tags_or_map_settings;
 pub(crate) use self::fields::{FieldContext, check_has_model, enum_value, new_field, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
+pub(crate) use self::projection::set_digest_and_size;
 pub(crate) use self::reads::{
     accuracy, diversity, group_by, k, min_relevance, min_score, query_count, read_consistency, text_weight,
 };

@@ -153,7 +153,7 @@ pub(super) fn decode_weights(weights_path: &str, weights: &Weights) -> Result<Ve
     }
 }
 
-pub(super) fn set_digest_and_size(weights: &mut Weights) {
+pub(crate) fn set_digest_and_size(weights: &mut Weights) {
     weights.digest = blake3::hash(&weights.data).as_bytes().to_vec();
     weights.size_bytes = weights.data.len() as u64;
 }

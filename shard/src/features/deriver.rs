@@ -164,6 +164,8 @@ pub(crate) struct ImageContext<'a> {
     /// In a background job, the request header that identifies the collection, and the ID of the stored image. `None`
     /// during a write. If it is set, decoding and embedding use the queues for background work.
     pub(crate) stored_image: Option<(&'a GroupRequestHeader, &'a str)>,
+    /// During a write, the collection that receives the image.
+    pub(crate) collection_uid: Option<u64>,
     pub(crate) deadline: Deadline,
     /// The values that are stored, were sent by the client, or have been computed so far.
     pub(crate) values: Values,
@@ -188,6 +190,7 @@ impl<'a> ImageContext<'a> {
             node,
             flow,
             stored_image: None,
+            collection_uid: None,
             deadline,
             values,
             content: Bytes::new(),

@@ -13,11 +13,13 @@ use omma_common::models::supports_vector_space;
 use omma_common::schema::built_in::LAST_RESERVED_ID;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin};
+use omma_proto::internal::v1::{
+    AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin, ReplaceMap,
+};
 use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 
 use super::deletion::stored_collections;
-use super::effect::{CommandResult, Effect, live_entry};
+use super::effect::{ChangeResult, CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
 
 /// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's ID. IDs are never
@@ -215,6 +217,43 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
         job_id,
         changed: true,
     })
+}
+
+/// Replaces the layout and the cluster names of a map field. The shard nodes then delete the previous layout.
+///
+/// # Errors
+/// `StaleEpoch` if the field is gone, or has another layout than the expected one. `Invalid` if the new layout does not
+/// fit the field, or is larger than the previous one.
+pub(super) fn replace_map(metadata: &mut Metadata, replace: ReplaceMap) -> ChangeResult {
+    let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
+    let collection = collections
+        .find(|collection| collection.uid == replace.collection_uid)
+        .ok_or(MetadataRejection::StaleEpoch)?;
+    let is_expected = |field: &Field| {
+        let has_digest = field
+            .weights()
+            .is_some_and(|layout| layout.digest == replace.previous_digest);
+        field.id == replace.field_id && field.map.is_some() && has_digest
+    };
+    let position = collection
+        .fields
+        .iter()
+        .position(is_expected)
+        .ok_or(MetadataRejection::StaleEpoch)?;
+
+    let old_field = &collection.fields[position];
+    let new_field = Field {
+        map: replace.settings.map(Box::new),
+        ..old_field.clone()
+    };
+    let max_bytes = old_field.weights().map_or(0, |layout| layout.size_bytes);
+    let view = Schema::from(&*collection).view(&new_field);
+    let is_valid = |layout: &Weights| layout.size_bytes <= max_bytes && has_valid_weights(view, layout);
+    if !new_field.weights().is_some_and(is_valid) {
+        return Err(MetadataRejection::Invalid);
+    }
+    collection.fields[position] = new_field;
+    Ok(true)
 }
 
 /// Drops a field, together with the regions field that has it as input, and cancels their backfills. The leaders of the

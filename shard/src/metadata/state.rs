@@ -106,6 +106,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
         Some(Command::AddField(add)) => fields::add(metadata, add),
         Some(Command::DropField(drop)) => fields::drop(metadata, &drop),
+        Some(Command::ReplaceMap(replace)) => without_collection(fields::replace_map(metadata, replace)),
         Some(Command::StartUpdate(start)) => jobs::start_update(metadata, start),
         Some(Command::StartDeletion(start)) => jobs::start_deletion(metadata, start),
         Some(Command::StartDuplicates(start)) => jobs::start_duplicates(metadata, start),

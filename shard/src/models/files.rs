@@ -3,10 +3,13 @@
 //! - `files/DIGEST` is a complete file. It gets this name only after it has been verified and synced.
 //! - `partial/` holds the files that are still being received from a client or a peer.
 //! - `folders/RANDOM/NAME` is the directory of a loaded model, which consists of symlinks into `files`.
+//! - `registered` lists the files that were registered at the last sweep.
 //!
-//! Only `files` survives a restart. The store also holds *weight files*. Each contains a projection: a matrix that
-//! computes the values of a collection's field from the embeddings in another field. A file is *registered* if a model
-//! or a field in the cluster metadata refers to it. A *sweep* deletes the files that are no longer needed.
+//! Only `files` and `registered` survive a restart. The store also holds *weight files*. Each contains a projection: a
+//! matrix that computes the values of a collection's field from the embeddings in another field. A file is *registered*
+//! if a model or a field in the cluster metadata refers to it. A *sweep* deletes the files that are no longer needed.
+
+mod registered;
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -25,6 +28,7 @@ use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
+pub(super) use self::registered::RegisteredFiles;
 use crate::disk_space::DiskSpace;
 
 /// How long an unregistered file is kept after its last use.
@@ -56,7 +60,7 @@ struct State {
     complete: HashMap<Digest, Option<Instant>>,
     partial: HashMap<Digest, PartialFile>,
     /// The files that were registered at the last sweep.
-    registered: HashSet<Digest>,
+    registered: RegisteredFiles,
     /// The client that sent each unregistered weight file.
     senders: HashMap<Digest, u64>,
     /// Files outside the store that peers may read.
@@ -101,11 +105,16 @@ impl ModelFiles {
             let _ = fs::remove_dir_all(root.join(temporary));
         }
 
-        let mut state = State::default();
+        let mut state = State {
+            registered: RegisteredFiles::read(&root).unwrap_or_default(),
+            ..State::default()
+        };
         if let Ok(entries) = fs::read_dir(root.join("files")) {
             for entry in entries.flatten() {
                 if let Ok(hash) = blake3::Hash::from_hex(entry.file_name().as_encoded_bytes()) {
-                    state.complete.insert(hash.into(), Some(Instant::now() + UNUSED_TTL));
+                    let was_registered = state.registered.digests.contains(hash.as_bytes());
+                    let keep_until = (!was_registered).then(|| Instant::now() + UNUSED_TTL);
+                    state.complete.insert(hash.into(), keep_until);
                 }
             }
         }
@@ -223,7 +232,7 @@ impl ModelFiles {
             .map_err(|failure| disk_error(failure.error))?;
         // Only an unregistered file gets a grace period. If a registered file had one, and its model were deleted
         // before the next sweep, the file would stay on the disk for the whole period.
-        let keep_until = (!state.registered.contains(&digest)).then_some(now + UNUSED_TTL);
+        let keep_until = (!state.registered.digests.contains(&digest)).then_some(now + UNUSED_TTL);
         state.complete.insert(digest, keep_until);
 
         // Sync `files`, the root and the root's parent, because the first two may have just been created.
@@ -311,13 +320,16 @@ impl ModelFiles {
     /// Deletes the files that are neither `registered` nor `prepared` (needed by a model that is about to be
     /// registered). A file that used to be registered is deleted at once. Any other file is deleted [`UNUSED_TTL`]
     /// after its last use.
-    pub(super) fn sweep(&self, registered: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
+    pub(super) fn sweep(&self, registered: RegisteredFiles, prepared: &HashSet<Digest>, now: Instant) {
         let mut state = self.state.lock();
         state.partial.retain(|_, file| now < file.last_write + UNUSED_TTL);
-        state.registered.clone_from(registered);
+        // After a restart, the metadata is behind until the log has been replayed, and may lack files that are in use.
+        if registered.metadata_version < state.registered.metadata_version {
+            return;
+        }
 
         state.complete.retain(|digest, keep_until| {
-            if registered.contains(digest) {
+            if registered.digests.contains(digest) {
                 *keep_until = None;
                 return true;
             }
@@ -327,6 +339,14 @@ impl ModelFiles {
             // If the deletion fails, the entry stays, and the next sweep tries again.
             fs::remove_file(self.path(*digest)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
         });
+
+        // The record is written after the deletions, so that a restart repeats those that were interrupted.
+        if registered.digests != state.registered.digests
+            && let Err(error) = fs::create_dir_all(&self.root).and_then(|()| registered.write(&self.root))
+        {
+            tracing::debug!(%error, "cannot record which files of models are registered");
+        }
+        state.registered = registered;
 
         // A file stops counting toward its sender's limits once it is registered or deleted.
         let State {

@@ -313,8 +313,12 @@ impl Models {
             registered_files.extend(
                 fields::all_weights(&metadata).filter_map(|weights| Digest::try_from(&weights.digest[..]).ok()),
             );
+            let registered_files = files::RegisteredFiles {
+                metadata_version: metadata.version,
+                digests: registered_files,
+            };
             let files = self.files();
-            blocking(move || files.sweep(&registered_files, &entry_files, now)).await;
+            blocking(move || files.sweep(registered_files, &entry_files, now)).await;
 
             let _ = tokio::time::timeout(RECONCILE_INTERVAL, changes.changed()).await;
         }

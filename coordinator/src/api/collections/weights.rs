@@ -7,6 +7,8 @@
 
 mod cluster_names;
 mod map;
+pub(super) mod sample;
+pub(super) mod stored_layout;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::{FieldView, source};
@@ -27,19 +29,26 @@ pub(super) async fn compute_if_missing(
     mut field: pb::Field,
 ) -> Result<pb::Field, ApiError> {
     let has_weights = field.weights().is_some_and(|weights| !weights.data.is_empty());
+    // A field without an explicit name is named after its source.
+    let name = if field.name.is_empty() {
+        &field.source
+    } else {
+        &field.name
+    };
+    let existing = collection.schema().field_by_name(name);
+    if let Some(map) = &mut field.map {
+        // Sending the layout of an existing map does not change who has made it.
+        let existing_map = existing.and_then(|existing| existing.definition().map.as_ref());
+        map.is_supplied = has_weights && existing_map.is_none_or(|existing| existing.is_supplied);
+    }
     if has_weights || ![source::TAGS, source::MAP].contains(&field.source.as_str()) {
         return Ok(field);
     }
     let input = validate::check_tags_or_map_settings("field.", &field, collection.schema())?;
 
     // If the field already exists, reuse its weights. Recomputed weights would differ slightly, and repeating the
-    // request would then fail with a conflict. A field without an explicit name is named after its source.
-    let name = if field.name.is_empty() {
-        &field.source
-    } else {
-        &field.name
-    };
-    if let Some(existing) = collection.schema().field_by_name(name)
+    // request would then fail with a conflict.
+    if let Some(existing) = existing
         && matches_existing(&field, &existing)
     {
         field.tags.clone_from(&existing.tags);

@@ -45,6 +45,10 @@ pub(crate) async fn send_to_node<R: NodeRequest>(
 /// Moves the data of all field weights out of a command, so that it is not written to the Raft log.
 pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
     let fields = match command {
+        Command::ReplaceMap(replace) => {
+            let layouts = replace.settings.iter_mut().flat_map(|settings| &mut settings.layout);
+            return layouts.map(take_data).collect();
+        }
         Command::AddField(add_field) => add_field.field.as_mut_slice(),
         Command::CreateCollection(node::CreateCollection {
             collection: Some(collection),
@@ -59,11 +63,15 @@ pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
     fields
         .iter_mut()
         .filter_map(pb::Field::weights_mut)
-        .map(|weights| pb::Weights {
-            data: std::mem::take(&mut weights.data),
-            ..weights.clone()
-        })
+        .map(take_data)
         .collect()
+}
+
+fn take_data(weights: &mut pb::Weights) -> pb::Weights {
+    pb::Weights {
+        data: std::mem::take(&mut weights.data),
+        ..weights.clone()
+    }
 }
 
 /// Uploads weights to all shard nodes. Fails unless a majority of them store the weights.

@@ -2,6 +2,7 @@
 //! date histograms and original files.
 
 mod fields;
+mod map_erasure;
 pub(crate) mod originals;
 
 use anyhow::{Result, ensure};

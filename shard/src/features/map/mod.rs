@@ -11,7 +11,7 @@ use omma_common::limits::MAP_PCA_DIMENSION;
 use omma_common::schema::{FieldView, source};
 use omma_index::dot;
 use omma_proto::attributes::{float, string};
-use omma_proto::v1::FieldKind;
+use omma_proto::v1::{FieldKind, MapSettings};
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
 use super::projection::center_and_multiply;
@@ -41,11 +41,12 @@ impl Deriver for MapDeriver {
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let embedding = image.input_embedding(field)?;
+            let settings = current_settings(field, image);
             let weights = image
                 .node
                 .models
                 .weights
-                .get(&field.weights().cloned().unwrap_or_default())
+                .get(&settings.layout.unwrap_or_default())
                 .await?;
             let placement = image
                 .node
@@ -57,13 +58,25 @@ impl Deriver for MapDeriver {
                     "an embedding does not match the shape of the map's layout",
                 )
             })?;
-            let cluster = field.class_names().get(cluster).map(string);
+            let cluster = settings.cluster_names.get(cluster).map(string);
             Ok(encode_attributes(
                 field,
                 [Some(float(x.into())), Some(float(y.into())), cluster],
             ))
         })
     }
+}
+
+/// Returns the settings of the map `field` according to this node. A coordinator's request may still name a layout that
+/// has been replaced, and whose file is gone.
+fn current_settings(field: FieldView<'_>, image: &ImageContext<'_>) -> MapSettings {
+    let metadata = image.node.cluster.metadata.current();
+    let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
+    let current_field = collections
+        .find(|collection| Some(collection.uid) == image.collection_uid)
+        .and_then(|collection| collection.fields.iter().find(|other| other.id == field.id));
+    let settings = &current_field.unwrap_or(field.definition()).map;
+    settings.as_deref().cloned().unwrap_or_default()
 }
 
 /// A landmark that is close to an image in the projected embedding space.

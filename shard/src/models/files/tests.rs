@@ -17,6 +17,13 @@ fn part(content: &[u8], range: std::ops::Range<usize>) -> UploadModelFileRequest
     }
 }
 
+fn registered(metadata_version: u64, digests: &[Digest]) -> RegisteredFiles {
+    RegisteredFiles {
+        metadata_version,
+        digests: digests.iter().copied().collect(),
+    }
+}
+
 fn file_count(directory: &TempDir, name: &str) -> usize {
     fs::read_dir(directory.path().join("models").join(name)).map_or(0, Iterator::count)
 }
@@ -129,13 +136,13 @@ fn files_of_deleted_models_are_removed_at_once_and_unused_files_after_an_hour() 
     let [stay, dropped, prepared, _] = contents.map(|content| digest(content));
     let now = Instant::now();
     let remaining = || contents.map(|content| files.contains(digest(content), 4));
-    files.sweep(&[stay, dropped].into(), &[prepared].into(), now);
+    files.sweep(registered(1, &[stay, dropped]), &[prepared].into(), now);
     assert_eq!(remaining(), [true; 4]);
-    files.sweep(&[stay].into(), &[prepared].into(), now);
+    files.sweep(registered(1, &[stay]), &[prepared].into(), now);
     assert_eq!(remaining(), [true, false, true, true]);
     assert_eq!(file_count(&directory, "partial"), 1);
 
-    files.sweep(&[stay].into(), &[prepared].into(), now + UNUSED_TTL);
+    files.sweep(registered(1, &[stay]), &[prepared].into(), now + UNUSED_TTL);
     assert_eq!(remaining(), [true, false, true, false]);
     assert_eq!(file_count(&directory, "partial"), 0);
 }
@@ -147,9 +154,9 @@ fn a_file_that_arrives_just_before_its_model_is_deleted_is_removed_at_once() {
     let none = HashSet::new();
     let now = Instant::now();
 
-    files.sweep(&[digest(b"late")].into(), &none, now);
+    files.sweep(registered(1, &[digest(b"late")]), &none, now);
     files.store(&part(b"late", 0..4)).unwrap();
-    files.sweep(&none, &none, now);
+    files.sweep(registered(1, &[]), &none, now);
     assert!(!files.contains(digest(b"late"), 4));
 }
 
@@ -162,9 +169,32 @@ fn a_client_that_leaves_projections_behind_only_locks_itself_out() {
     assert_eq!(accepted_count(1, 2), MAX_FILES_PER_CLIENT);
     assert_eq!(accepted_count(2, 1), MAX_PARTIAL_FILES_PER_CLIENT);
     send(3, 0, 2).unwrap();
-    files.sweep(&[blake3::hash(&[1, 0]).into()].into(), &HashSet::new(), Instant::now());
+    files.sweep(
+        registered(1, &[blake3::hash(&[1, 0]).into()]),
+        &HashSet::new(),
+        Instant::now(),
+    );
     assert!(
         send(1, 100, 2).is_ok() && send(1, 101, 2).is_err(),
         "a field has taken over one of its files"
     );
+}
+
+#[test]
+fn a_file_that_was_unregistered_while_the_node_was_down_is_deleted_once_the_metadata_is_current() {
+    let directory = TempDir::new().unwrap();
+    let files = open(&directory);
+    for content in [b"old", b"new"] {
+        files.store(&part(content, 0..3)).unwrap();
+    }
+    files.sweep(registered(5, &[digest(b"old")]), &HashSet::new(), Instant::now());
+
+    let files = open(&directory);
+    for (metadata_version, expected) in [(4, [true, true]), (6, [false, true])] {
+        files.sweep(registered(metadata_version, &[]), &HashSet::new(), Instant::now());
+        assert_eq!(
+            [b"old", b"new"].map(|content| files.contains(digest(content), 3)),
+            expected
+        );
+    }
 }

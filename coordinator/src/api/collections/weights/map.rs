@@ -5,32 +5,19 @@
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAP_PCA_DIMENSION, MAX_CLASS_NAME_BYTES};
 use omma_common::schema::{FieldView, Schema, built_in, values};
-use omma_common::vector::to_bytes;
-use omma_proto::internal::v1::ListGroupRequest;
+use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
 
 use super::cluster_names::{self, NameSource};
-use super::{default_min_score, embed_names, supports_text};
-use crate::reads::list;
+use super::stored_layout::StoredLayout;
+use super::{default_min_score, embed_names, sample, supports_text};
 use crate::router::GroupReader;
 
-/// The maximum number of images that are laid out.
-const MAX_SAMPLE_SIZE: usize = 10_000;
-/// The maximum number of images to list while sampling, because some may lack the input field.
-const MAX_LISTED_IMAGES: usize = 10 * MAX_SAMPLE_SIZE;
-const PAGE_SIZE: u32 = 500;
 /// The attribute that holds the labels, unless a field names another one.
 const DEFAULT_LABEL_ATTRIBUTE: &str = "label";
 /// Common subjects of photos, separated by commas.
 const EVERYDAY_WORDS: &str = include_str!("everyday_words.txt");
-
-/// A random sample of a collection. Both lists have one entry for each image.
-#[derive(Default)]
-struct Sample {
-    embeddings: Vec<Vec<f32>>,
-    labels: Vec<Option<String>>,
-}
 
 /// Computes the layout of a map, and names its clusters after the `candidates`. Without candidates, it uses the images'
 /// labels, or everyday words if there are too few labels.
@@ -46,7 +33,16 @@ pub(super) async fn build(
             "this client has too many queued training requests: send fewer at once",
         ));
     };
-    let Sample { embeddings, labels } = read_sample(reader, input).await?;
+    let label_attribute = label_attribute(reader.collection.schema());
+    let label_fields = [built_in::ATTRIBUTES, built_in::FILE_ATTRIBUTES];
+    let label_of = |image: &GroupImage| read_label(&image.values, &label_attribute);
+    let (embeddings, labels) = sample::read(reader, input, &label_fields, label_of).await?;
+    if embeddings.is_empty() {
+        return Err(ApiError::invalid_field(
+            "field.input",
+            format!("is {:?}, which no image has: store some images first", input.name),
+        ));
+    }
     let name_source = match NameSource::from_labels(labels) {
         Some(source) if candidates.is_empty() => source,
         _ => NameSource::Words {
@@ -69,18 +65,16 @@ fn compute_settings(embeddings: &[Vec<f32>], name_source: &NameSource) -> pb::Ma
     let layout = omma_learn::compute_layout(embeddings, MAP_PCA_DIMENSION);
     let clusters = cluster_names::choose(&layout, embeddings, name_source);
 
-    // Serialize the layout as one array of floats: the PCA projection, and then a row for each landmark (sampled image)
-    // with its projected embedding, its position, and the index of its cluster's name.
-    let mut weights = layout.projection;
-    for landmark in layout.landmarks {
-        weights.extend(landmark.projected);
-        weights.extend(landmark.position);
-        weights.push(clusters.name_indexes[landmark.cluster] as f32);
+    let mut landmarks = layout.landmarks;
+    for landmark in &mut landmarks {
+        landmark.cluster = clusters.name_indexes[landmark.cluster];
     }
-    pb::MapSettings {
+    let layout = StoredLayout {
+        projection: layout.projection,
+        landmarks,
         cluster_names: clusters.names,
-        layout: Some(pb::Weights::new(to_bytes(&weights))),
-    }
+    };
+    layout.into_settings()
 }
 
 /// Returns the candidate cluster names with their text embeddings. Names that the model cannot embed are omitted.
@@ -103,51 +97,6 @@ async fn embed_candidates(
         .zip(embeddings)
         .filter_map(|(word, embedding)| Some((word, embedding?)))
         .collect())
-}
-
-/// Reads a reproducible random sample of the collection.
-async fn read_sample(reader: GroupReader<'_>, input: FieldView<'_>) -> Result<Sample, ApiError> {
-    let label_attribute = label_attribute(reader.collection.schema());
-    let order = Some(pb::ImageOrder {
-        shuffled: true,
-        ..Default::default()
-    });
-    let mut request = ListGroupRequest {
-        order,
-        count: PAGE_SIZE,
-        field_ids: vec![built_in::ATTRIBUTES, built_in::FILE_ATTRIBUTES, input.id],
-        ..Default::default()
-    };
-
-    let mut sample = Sample::default();
-    let mut listed_count = 0;
-    while sample.embeddings.len() < MAX_SAMPLE_SIZE && listed_count < MAX_LISTED_IMAGES {
-        // Each page gets its own context, so that its memory reservation is released before the next page is read.
-        let page_reader = GroupReader {
-            context: &reader.context.with_own_memory_scope(),
-            ..reader
-        };
-        let (images, next_cursor) = list::read_merged_page(page_reader, &request).await?;
-        listed_count += images.len();
-        for image in &images {
-            if let Some(embedding) = values::whole_image_embedding(&image.values, input.id) {
-                sample.embeddings.push(embedding);
-                sample.labels.push(read_label(&image.values, &label_attribute));
-            }
-        }
-        let Some(cursor) = next_cursor else { break };
-        request.after = cursor;
-    }
-
-    if sample.embeddings.is_empty() {
-        return Err(ApiError::invalid_field(
-            "field.input",
-            format!("is {:?}, which no image has: store some images first", input.name),
-        ));
-    }
-    sample.embeddings.truncate(MAX_SAMPLE_SIZE);
-    sample.labels.truncate(MAX_SAMPLE_SIZE);
-    Ok(sample)
 }
 
 /// Returns the attribute that holds the collection's labels: the one that a field checks for mistakes, if there is one.
