@@ -33,6 +33,8 @@ pub struct CollectionOptions {
     pub without_thumbnails: bool,
     /// Whether to store the GPS locations of images.
     pub keep_gps: bool,
+    /// Whether the first segment of each ID names the image's owner. Images of different owners are never duplicates.
+    pub namespaced: bool,
     /// A URL template for the original files, where `{id}` is the image ID. May be empty.
     pub image_url: String,
     /// The attribute that holds each image's expiration time. If empty, images never expire.
@@ -63,6 +65,8 @@ pub struct CollectionChanges {
     pub image_url: Option<String>,
     /// Enables [`CollectionOptions::keep_gps`]. This cannot be undone.
     pub keep_gps: bool,
+    /// Enables [`CollectionOptions::namespaced`]. This cannot be undone.
+    pub namespaced: bool,
     /// The field that searches use by default.
     pub default_field: Option<String>,
     /// Transfers the collection to another tenant. Requires admin permission for all collections.
@@ -124,6 +128,7 @@ impl Omma {
             index: options.index.into(),
             without_thumbnails: options.without_thumbnails,
             keep_gps: options.keep_gps,
+            namespaced: options.namespaced,
             image_url: options.image_url,
             expiry_attribute: options.expiry_attribute,
             tenant: options.tenant,
@@ -187,6 +192,7 @@ impl Omma {
             expiry_attribute,
             image_url,
             keep_gps,
+            namespaced,
             default_field,
             tenant,
             text_attributes,
@@ -201,6 +207,7 @@ impl Omma {
             expiry_attribute,
             image_url,
             keep_gps,
+            namespaced,
             default_field,
             tenant,
             // The server reads an empty list as "unchanged", so replacing the list includes clearing the old one.

@@ -17,6 +17,11 @@ pub const METADATA_GROUP: GroupId = 0;
 /// Ends the first segment of an image ID, which is the image's namespace: `seller1/shoe.jpg` is in `seller1`.
 pub const NAMESPACE_DELIMITER: char = '/';
 
+/// Returns the first segment of an image ID with its delimiter, such as `seller1/`, or `""` if the ID has no delimiter.
+pub fn namespace_prefix(id: &str) -> &str {
+    id.find(NAMESPACE_DELIMITER).map_or("", |position| &id[..=position])
+}
+
 /// Why a name is invalid. The text says what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidName {

@@ -23,9 +23,13 @@ use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
+use crate::scatter::skipped_groups::SkippedGroups;
 
 /// The metadata key of an error about a value that cannot be converted to its attribute's declared type.
 pub(crate) const DECLARED_TYPE_KEY: &str = "declared_type";
+
+/// The client that the coordinator's own work is charged to.
+const SERVER_CLIENT: ClientId = ClientId(u64::MAX - 1);
 
 /// The state shared by all requests.
 #[derive(Debug)]
@@ -77,6 +81,8 @@ pub(crate) struct Context {
     pub(crate) started_at: Instant,
     pub(crate) deadline: Deadline,
     pub(crate) memory: RequestMemory,
+    /// Set if the request accepts partial results.
+    pub(crate) skipped_groups: Option<Arc<SkippedGroups>>,
     /// Counts the request against `--max-requests` until the last clone is dropped.
     _permit: Arc<QuotaGuard>,
 }
@@ -104,8 +110,26 @@ impl Context {
             started_at: Instant::now(),
             deadline,
             memory,
+            skipped_groups: None,
             _permit: permit,
         })
+    }
+
+    /// Creates the context for work that the coordinator does on its own behalf, with access to all images.
+    pub(crate) fn for_server(coordinator: &Arc<Coordinator>, deadline: Deadline) -> Self {
+        let limiters = &coordinator.limiters;
+        Self {
+            coordinator: Arc::clone(coordinator),
+            caller: Arc::new(Caller::unrestricted()),
+            client: SERVER_CLIENT,
+            load_id: rand::random(),
+            address: None,
+            started_at: Instant::now(),
+            deadline,
+            memory: RequestMemory::new(limiters, SERVER_CLIENT),
+            skipped_groups: None,
+            _permit: Arc::new(limiters.requests.empty_reservation(SERVER_CLIENT.0)),
+        }
     }
 
     pub(crate) fn cluster(&self) -> &ClusterCache {

@@ -76,7 +76,7 @@ def write_photos(server):
     server.wait_for_jobs()
     server.request("POST", f"{PHOTOS}/duplicates/decisions", {"hide": ["copy"]})
 
-    server.run_cli("collection", "create", "--collection=regions", "--regions=on", "--quantization=i8")
+    server.run_cli("collection", "create", "--collection=regions", "--namespaced", "--regions=on", "--quantization=i8")
     upsert(server, "regions", [photo(0)])
 
 

@@ -145,6 +145,8 @@ class CollectionInfo:
     """Approximate memory usage of indexes, IDs and attributes, excluding replication. None in the results of
     `Client.collections`.
     """
+    namespaced: bool = False
+    """Whether the first segment of each ID names the image's owner."""
 
     @staticmethod
     def _from_proto(collection: pb.Collection) -> CollectionInfo:
@@ -161,6 +163,7 @@ class CollectionInfo:
             created=to_datetime(collection.create_time),
             thumbnails=not collection.without_thumbnails,
             keep_gps=collection.keep_gps,
+            namespaced=collection.namespaced,
             image_url=collection.image_url,
             expiry_attribute=collection.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == collection.quantization), None),

@@ -123,7 +123,9 @@ class DuplicateImage:
     preferred_id: str | None = None
     """The ID of the copy that is kept in preference to this image."""
     review_reason: str | None = None
-    """Why the verdict is `review`: `edited`, `extra_data`, `ambiguous`, `fine_detail`, `same_file` or `last_copy`."""
+    """Why the verdict is `review`: `edited`, `extra_data`, `ambiguous`, `fine_detail`, `same_file`, `last_copy` or
+    `unknown_location`.
+    """
     extras: tuple[str, ...] = ()
     """For the review reason `extra_data`: what this image has and the preferred copy lacks, such as `keywords`."""
 

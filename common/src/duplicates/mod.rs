@@ -3,10 +3,11 @@
 mod extras;
 mod file;
 pub mod hidden;
+pub mod namespaces;
 mod quality;
 pub mod relation;
 pub mod state;
 
-pub use extras::{find_extra_data, metadata_item_count};
+pub use extras::{find_extra_data, has_unknown_location, metadata_item_count};
 pub use file::FileAttributesView;
 pub use quality::FileQuality;

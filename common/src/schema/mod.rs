@@ -132,6 +132,7 @@ pub fn group_request_header(collection: &Collection, last_field_id: FieldId) -> 
         index: collection.index,
         without_thumbnails: collection.without_thumbnails,
         keep_gps: collection.keep_gps,
+        namespaced: collection.namespaced,
         expiry_attribute: collection.expiry_attribute.clone(),
         ..GroupRequestHeader::default()
     }
@@ -177,6 +178,8 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 13] {
         // The recall target does not affect the stored data.
         target_recall: _,
         recalls: _,
+        // A restore enables it if the backup has it.
+        namespaced: _,
         tombstone_retention,
     } = collection;
 

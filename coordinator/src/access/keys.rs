@@ -125,6 +125,16 @@ impl Keys {
         Reloadable::watch_files(ReloadedFiles::ApiKeys, vec![path.to_owned()], move || Self::load(&file))
     }
 
+    /// Whether a key that names `collection` may write to a namespace. A key for all collections says nothing about any
+    /// one of them.
+    pub(super) fn has_namespaced_writer(&self, collection: &str) -> bool {
+        self.0.values().flatten().any(|Entry { caller, .. }| {
+            caller.namespace.is_some()
+                && caller.roles.contains(&Role::Write)
+                && matches!(&caller.collections, AllowedCollections::Named(names) if names.contains(collection))
+        })
+    }
+
     fn load(path: &Path) -> Result<Self, AccessError> {
         let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text)).map_err(|problem| AccessError {

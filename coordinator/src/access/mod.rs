@@ -75,6 +75,12 @@ impl Authenticator {
         self.keys.is_some() || self.token_validator.is_some()
     }
 
+    /// Whether an API key that names `collection` may write to a namespace.
+    pub(crate) fn has_namespaced_writer(&self, collection: &str) -> bool {
+        let keys = self.keys.as_ref();
+        keys.is_some_and(|keys| keys.get().has_namespaced_writer(collection))
+    }
+
     /// Prepares [`Self::authenticate`] for a new request. If the request's token names an unknown key, waits until the
     /// issuer's keys have been refreshed.
     ///

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOT_COUNT, slot_of};
 use omma_proto::internal::v1::{
@@ -24,6 +25,8 @@ pub(crate) struct ClusterMap {
     /// The version of the routing information. Requests carry it, so that nodes can detect a stale map.
     pub(crate) epoch: u64,
     pub(crate) cluster_id: String,
+    /// See `Metadata.feature_level`.
+    feature_level: u32,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) groups: BTreeMap<GroupId, Group>,
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
@@ -158,6 +161,7 @@ impl ClusterMap {
         Ok(Self {
             version: metadata.version,
             epoch: metadata.epoch,
+            feature_level: metadata.feature_level,
             cluster_id: metadata.cluster_id,
             all_nodes: nodes.keys().copied().collect(),
             nodes,
@@ -192,6 +196,21 @@ impl ClusterMap {
             groups,
             slot_owners,
         })
+    }
+
+    /// Whether no shard node can still run the first release, which drops the metadata that it does not know.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        const FIRST_RELEASE_LEVEL: u32 = 15;
+        self.feature_level > FIRST_RELEASE_LEVEL
+    }
+
+    /// Fails with a retryable error unless [`Self::is_upgraded`]. `feature` is the subject of the error message.
+    pub(crate) fn check_upgraded(&self, feature: &str) -> Result<(), ApiError> {
+        if self.is_upgraded() {
+            return Ok(());
+        }
+        let message = format!("{feature} is not available until all shard nodes have been upgraded");
+        Err(ApiError::new(Reason::ClusterForming, message))
     }
 
     /// Returns the model that the shard nodes were started with.

@@ -41,6 +41,7 @@ impl ShardApi {
             images,
             are_stored: are_from_this_collection,
             client,
+            are_namespaced,
         } = request;
         let node = &*self.node;
         let (_, header) = self.local_replica(header)?;
@@ -55,6 +56,9 @@ impl ShardApi {
         if !are_from_this_collection {
             for query_image in &mut query_images {
                 query_image.id.clear();
+                if !are_namespaced {
+                    query_image.namespace = None;
+                }
             }
         }
 

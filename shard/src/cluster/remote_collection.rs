@@ -110,8 +110,22 @@ impl<'a> RemoteCollection<'a> {
         k: usize,
         filter: Option<&Filter>,
     ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
-        let query = |embedding: &Bytes| GroupQuery {
-            filter: filter.cloned(),
+        let queries: Vec<_> = embeddings
+            .iter()
+            .map(|embedding| (embedding.clone(), filter.cloned()))
+            .collect();
+        self.search_each(field_id, &queries, k).await
+    }
+
+    /// Searches like [`Self::search`], with a separate filter for each embedding.
+    pub(crate) async fn search_each(
+        &self,
+        field_id: u32,
+        embeddings: &[(Bytes, Option<Filter>)],
+        k: usize,
+    ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
+        let query = |(embedding, filter): &(Bytes, Option<Filter>)| GroupQuery {
+            filter: filter.clone(),
             max_ties: Some(MAX_TIES),
             ..plan::single_retriever_query(plan::knn_retriever(field_id, embedding.clone()), k)
         };

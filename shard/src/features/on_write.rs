@@ -64,6 +64,7 @@ impl<'a> RecordBuilder<'a> {
             self.deadline,
             self.take_supplied_values(&mut image)?,
         );
+        context.collection_uid = Some(self.header.collection_uid);
         let mut content_digest = Bytes::new();
         let mut replaces_embedding = false;
         let is_stale = self.is_stale_file(&image).await?;
@@ -81,7 +82,7 @@ impl<'a> RecordBuilder<'a> {
             content_digest = self
                 .reuse_stored_values(&image.id, image.reencode, &mut context)
                 .await?;
-            self.apply_rename_token(&image.rename_token, &content_digest, &mut context);
+            self.apply_rename_token(&image.id, &image.rename_token, &content_digest, &mut context);
             if is_stale {
                 // Nothing is computed, but the record keeps what the client sent, by which a retry is recognized.
                 tasks.clear();
@@ -239,11 +240,20 @@ impl<'a> RecordBuilder<'a> {
 
     /// Adds the values from a rename token, unless the upsert overrides them. A client that renames an image passes
     /// this token to carry over the values of the old ID. The coordinator has validated the token.
-    fn apply_rename_token(&self, encoded_token: &[u8], content_digest: &[u8], context: &mut ImageContext<'_>) {
+    fn apply_rename_token(
+        &self,
+        new_id: &str,
+        encoded_token: &[u8],
+        content_digest: &[u8],
+        context: &mut ImageContext<'_>,
+    ) {
         let token = RenameToken::decode(encoded_token)
             .ok()
             .filter(|token| token.content_digest == content_digest);
-        let Some(token) = token else { return };
+        let Some(mut token) = token else { return };
+        if self.header.namespaced {
+            super::duplicates::changes::drop_foreign_state(new_id, &mut token.values);
+        }
 
         let file_attributes = values::decode_attributes(&token.values, FILE_ATTRIBUTES).attributes;
         context.inherited_file_attributes.extend(file_attributes);

@@ -99,6 +99,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Co
         return Err(MetadataRejection::CollectionExists);
     }
     fields::choose_default(live_entry(&mut updated_metadata, &backup.name)?, &backup.default_field)?;
+    live_collection(&mut updated_metadata, &backup.name)?.namespaced |= backup.namespaced;
 
     let collection = live_collection(&mut updated_metadata, &backup.name)?.clone();
     for mut entry in restore.subscriptions {
@@ -125,7 +126,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
     Ok(field.id)
 }
 
-/// Changes the settings that are present in `update`. `keep_gps` (store GPS coordinates) can only be turned on.
+/// Changes the settings that are present in `update`. `keep_gps` and `namespaced` can only be turned on.
 ///
 /// # Errors
 /// Fails if the collection does not exist, or if the new default field is not one of its vector
@@ -162,6 +163,7 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     collection.target_recall = update.target_recall.or(collection.target_recall);
     collection.tombstone_retention = update.tombstone_retention.or(collection.tombstone_retention);
     collection.keep_gps |= update.keep_gps;
+    collection.namespaced |= update.namespaced;
 
     let updated_collection = collection.clone();
     let has_changed = *entry != old_entry;

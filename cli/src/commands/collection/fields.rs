@@ -352,7 +352,7 @@ fn map_settings(cluster_names: &[String]) -> Option<Box<MapSettings>> {
     }
     Some(Box::new(MapSettings {
         cluster_names: trim_all(cluster_names),
-        layout: None,
+        ..MapSettings::default()
     }))
 }
 

@@ -122,6 +122,10 @@ pub(crate) struct CreateArgs {
     /// Store GPS locations, for filters such as "place within 5 km of (48.14, 11.58)".
     #[arg(long, alias = "keep-places")]
     keep_gps: bool,
+    /// The first segment of each ID names the image's owner, as in seller1/shoe.jpg. Images of different owners are
+    /// never duplicates of each other.
+    #[arg(long)]
+    namespaced: bool,
     #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
     regions: RegionsMode,
     /// URL template for the original files, where {id} is the image ID: https://example.org/photos/{id}.
@@ -149,7 +153,7 @@ pub(crate) struct CreateArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("settings").required(true).multiple(true).args([
     "expiry_attribute", "no_expiry", "image_url", "keep_gps", "default_model", "target_recall", "tenant", "regions",
-    "tombstone_retention",
+    "tombstone_retention", "namespaced",
 ]))]
 pub(crate) struct UpdateArgs {
     /// Attribute that holds each image's expiration time (see `omma collection create --help`). Images whose time has
@@ -170,6 +174,9 @@ pub(crate) struct UpdateArgs {
     /// Start storing GPS locations. This cannot be undone. Run `omma index --reencode` to add them to existing images.
     #[arg(long)]
     keep_gps: bool,
+    /// Declare that the images belong to namespaces (see `omma collection create --help`). This cannot be undone.
+    #[arg(long)]
+    namespaced: bool,
     /// Default model or field for searches. If the field is still being backfilled, searches miss the remaining images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
@@ -259,6 +266,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 image_url: changes.image_url,
                 keep_gps: changes.keep_gps,
+                namespaced: changes.namespaced,
                 default_field: changes.default_model,
                 tenant: changes.tenant,
                 target_recall: changes.target_recall,
@@ -334,6 +342,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
         keep_gps: args.keep_gps,
+        namespaced: args.namespaced,
         image_url: args.image_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
         tenant: args.tenant.unwrap_or_default(),

@@ -55,8 +55,13 @@ pub(super) async fn describe_with_expired_count(omma: &Omma, collection: &Collec
         IndexType::Unspecified | IndexType::Auto => "",
         IndexType::Hnsw => "\nThe index type is hnsw: one HNSW graph at any size.",
     };
+    let namespaces = if collection.namespaced {
+        "\nThe images belong to namespaces."
+    } else {
+        ""
+    };
     format!(
-        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{settings}{tombstones}{index}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}{namespaces}{settings}{tombstones}{index}{}",
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),

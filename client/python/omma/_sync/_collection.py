@@ -87,6 +87,7 @@ class Collection(
         image_url: str | None = None,
         default_field: str | None = None,
         keep_gps: bool = False,
+        namespaced: bool = False,
         tenant: str | None = None,
         text_attributes: Iterable[str] | Mapping[str, float] | None = None,
         languages: Iterable[str] | None = None,
@@ -97,8 +98,8 @@ class Collection(
     ) -> CollectionInfo:
         """Updates the settings that `Client.collection` describes. None keeps a setting, and an empty value clears it.
 
-        `default_field` is the field that searches use by default. `keep_gps` cannot be turned off again, and
-        `languages` can only be replaced. `attribute_types` does not convert the values that are already stored.
+        `default_field` is the field that searches use by default. `keep_gps` and `namespaced` cannot be turned off
+        again, and `languages` can only be replaced. `attribute_types` does not convert the stored values.
         """
         request = pb.UpdateCollectionRequest(
             collection=self.name,
@@ -106,6 +107,7 @@ class Collection(
             image_url=image_url,
             default_field=default_field,
             keep_gps=keep_gps,
+            namespaced=namespaced,
             tenant=tenant,
             clear_text_attributes=text_attributes is not None,
             clear_synonyms=synonyms is not None,

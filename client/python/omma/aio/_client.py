@@ -159,6 +159,7 @@ class Client:
         vector_space: str | None = None,
         thumbnails: bool = True,
         keep_gps: bool = False,
+        namespaced: bool = False,
         image_url: str = "",
         expiry_attribute: str = "",
         index: IndexType = "auto",
@@ -183,6 +184,8 @@ class Client:
         - `vector_space`: an ID for the model that computed the embeddings that you supply.
         - `thumbnails`: whether to keep a thumbnail of each image, about 14 KB.
         - `keep_gps`: whether to store GPS coordinates, for `filter="place within 5 km of (48.14, 11.58)"`.
+        - `namespaced`: whether the first segment of each ID names the image's owner, as in `seller1/shoe.jpg`. Images
+          of different owners are never duplicates of each other.
         - `image_url`: the URL template of the original files, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on,
           and deleted soon after. Images without the attribute do not expire.
@@ -242,6 +245,7 @@ class Client:
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
                 keep_gps=keep_gps,
+                namespaced=namespaced,
                 image_url=image_url,
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,

@@ -47,6 +47,9 @@ impl FieldResolver {
         definition: pb::Field,
         collection: &pb::Collection,
     ) -> Result<pb::Field, ApiError> {
+        if definition.map.as_ref().is_some_and(|map| map.is_supplied) {
+            self.map.check_upgraded("a map with a supplied layout")?;
+        }
         validate::new_field(
             path,
             definition,
@@ -113,6 +116,9 @@ pub(crate) async fn resolve_collection(
     }
 
     let resolver = FieldResolver::fetch(context, &definition.fields).await?;
+    if definition.namespaced {
+        resolver.map.check_upgraded("the setting namespaced")?;
+    }
     let mut requested_fields: Vec<_> = std::mem::take(&mut definition.fields)
         .into_iter()
         .enumerate()

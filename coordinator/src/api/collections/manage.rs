@@ -9,7 +9,7 @@ use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
 
-use super::{define, expiry};
+use super::{define, expiry, namespaces};
 use crate::api::cluster::status;
 use crate::api::rpc::propose::{change_collection, propose, refresh_cluster_map};
 use crate::api::rpc::rejections::creation_error;
@@ -33,6 +33,7 @@ pub(crate) async fn create(
         index,
         without_thumbnails,
         keep_gps,
+        namespaced,
         image_url,
         expiry_attribute,
         tenant,
@@ -55,6 +56,10 @@ pub(crate) async fn create(
     // A new collection has no images, so its fields need no backfill.
     for field in &mut fields {
         field.set_state(pb::FieldState::Ready);
+        // It has no images to lay out either.
+        if let Some(map) = &mut field.map {
+            map.is_supplied = true;
+        }
     }
     let create_time = Some(SystemTime::now().into());
     let definition = pb::Collection {
@@ -66,6 +71,7 @@ pub(crate) async fn create(
         index,
         without_thumbnails,
         keep_gps,
+        namespaced,
         image_url,
         expiry_attribute,
         tenant,
@@ -172,8 +178,17 @@ pub(crate) async fn update(
     if !update.expiry_attribute().is_empty() {
         expiry::check_new_attribute(&context, &name, update.expiry_attribute()).await?;
     }
+    let mut without_namespaces = None;
+    if update.namespaced {
+        let map = context.cluster().fresh_map(context.deadline).await?;
+        map.check_upgraded("the setting namespaced")?;
+        without_namespaces = map.collection(&name).filter(|old| !old.entry.namespaced).cloned();
+    }
 
     let outcome = change_collection(&context, &idempotency_key, &name, Command::UpdateCollection(update)).await?;
+    if let Some(collection) = without_namespaces {
+        Box::pin(namespaces::regroup_duplicates(&context, &collection)).await;
+    }
     Ok(pb::UpdateCollectionResponse {
         collection: Some(outcome.collection),
     })
@@ -199,6 +214,7 @@ fn to_update_command(mut request: pb::UpdateCollectionRequest) -> Result<node::U
         image_url: request.image_url,
         default_field: request.default_field,
         keep_gps: request.keep_gps,
+        namespaced: request.namespaced,
         tenant: request.tenant,
         target_recall: request.target_recall,
         tombstone_retention: request.tombstone_retention,

@@ -11,5 +11,7 @@ mod expiry;
 pub(super) mod fields;
 pub(super) mod learn;
 pub(super) mod manage;
+pub(super) mod map_upkeep;
+pub(super) mod namespaces;
 pub(super) mod stored_weights;
 mod weights;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use omma_common::duplicates::state;
 use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
@@ -17,6 +18,7 @@ use omma_proto::v1::{self as pb, Decision};
 
 use super::kept_copies;
 use super::member::{self, StoredImage};
+use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -36,6 +38,7 @@ pub(crate) async fn decide(
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
     let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
     let changes = parse_changes(&request)?;
+    let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
 
     let context = &context;
     let collection = &*collection;
@@ -46,7 +49,7 @@ pub(crate) async fn decide(
     };
     let ids: Vec<_> = changes.keys().cloned().collect();
     let images = get::images(reader, &ids, &[DUPLICATES]).await?;
-    let affected_groups = check_changes(&changes, images)?;
+    let affected_groups = check_changes(collection, &changes, images)?;
 
     let mut all_changes = BTreeMap::new();
     for (id, (_, change)) in &changes {
@@ -217,30 +220,31 @@ fn separation_key(ids: &[String]) -> String {
 
 /// Rejects changes that cannot be applied to the stored `images`. Returns the IDs of the duplicate groups in which
 /// images will be hidden.
-fn check_changes(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
-    let members: HashMap<_, _> = images
-        .into_iter()
-        .map(StoredImage::decode)
-        .map(|image| (image.id.clone(), image))
-        .collect();
+fn check_changes(
+    collection: &Collection,
+    changes: &Changes,
+    images: Vec<GroupImage>,
+) -> Result<BTreeSet<String>, ApiError> {
+    let members: HashMap<_, _> = images.into_iter().map(|image| (image.id.clone(), image)).collect();
 
     let mut affected_groups = BTreeSet::new();
     for (id, (field, change)) in changes {
         let image = members.get(id).ok_or_else(|| get::not_found(id))?;
-        if change.decision() != Decision::Unspecified && image.group_id().is_none() {
+        let group_id = member::valid_group_id(collection, image);
+        if change.decision() != Decision::Unspecified && group_id.is_none() {
             return Err(ApiError::invalid_field(
                 *field,
                 format!("has {id:?}, which is in no group of duplicates"),
             ));
         }
-        if !change.separation.is_empty() && image.duplicate_state.separations.len() >= MAX_SEPARATIONS {
+        if !change.separation.is_empty() && state::read(&image.values).separations.len() >= MAX_SEPARATIONS {
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
             return Err(ApiError::invalid_field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }
         if change.decision() == Decision::Hidden
-            && let Some(group_id) = image.group_id()
+            && let Some(group_id) = group_id
         {
-            affected_groups.insert(group_id.clone());
+            affected_groups.insert(group_id);
         }
     }
     Ok(affected_groups)

@@ -9,15 +9,18 @@ use omma_common::duplicates::relation::is_copy;
 use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE, MEMBER_KINDS_ATTRIBUTE, kind_name};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
+use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_proto::attributes::{integer, string};
+use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{self as pb, DuplicateKind};
 use prost::Message;
 
 use super::member::{self, StoredImage};
 use super::page_size;
 use super::response::{build_group, is_implied_by_first_page};
+use crate::api::collections::namespaces;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
@@ -61,6 +64,8 @@ pub(crate) async fn list(
         ));
     }
 
+    let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
+
     // Only representatives have `MEMBER_KINDS_ATTRIBUTE`, which lists the kinds of duplicates in their group.
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
@@ -93,7 +98,7 @@ pub(crate) async fn list(
         .filter_map(StoredImage::group_id)
         .cloned()
         .collect();
-    let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE_ATTRIBUTES]).await?;
+    let members = member::read_groups(reader, &ids, &verdict_fields(&collection)).await?;
 
     // Identical documents or videos form one group for each page or frame. Only the group of the first page is listed,
     // unless the request sets `include_parts`.
@@ -145,6 +150,20 @@ pub(crate) async fn list(
         next_page_token,
         counts,
     })
+}
+
+/// Returns the fields whose values could be lost with an image. The collection's main embedding is left out, because
+/// it describes the content, which is compared anyway.
+fn verdict_fields(collection: &Collection) -> Vec<FieldId> {
+    let supplied_fields = collection
+        .schema()
+        .user_fields()
+        .filter(|field| field.origin() == Origin::Client && field.name != collection.entry.embedding_field)
+        .map(|field| field.id);
+    [ATTRIBUTES, FILE_ATTRIBUTES]
+        .into_iter()
+        .chain(supplied_fields)
+        .collect()
 }
 
 /// Counts the duplicates of each kind in the collection, and how many of them users have hidden from searches.

@@ -12,6 +12,7 @@ use omma_proto::v1 as pb;
 
 use super::page_size;
 use crate::access::Scope;
+use crate::api::collections::namespaces;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
@@ -65,6 +66,7 @@ pub(crate) async fn search_duplicates(
         }
     };
 
+    let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
     let result = match_images(&context, &collection, match_request)
         .await?
         .pop()
@@ -88,6 +90,8 @@ pub(crate) async fn compare_collections(
     // the cached definition of `collection` turns out to be stale, but there is no such retry for the reference.
     context.cluster().fresh_map(context.deadline).await?;
     let reference = context.collection(scope).await?;
+    let reference = namespaces::detect(&context, &reference).await?.unwrap_or(reference);
+    let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
 
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
@@ -111,6 +115,7 @@ pub(crate) async fn compare_collections(
         images,
         // If a collection is compared with itself, an image must not be reported as its own duplicate.
         are_stored: reference.entry.uid == collection.entry.uid,
+        are_namespaced: collection.entry.namespaced,
         ..Default::default()
     };
     let mut images = match_images(&context, &reference, match_request).await?;

@@ -5,14 +5,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use omma_common::duplicates::FileAttributesView;
+use omma_common::duplicates::namespaces::is_within_namespace;
 use omma_common::duplicates::state::{self, GROUP_ATTRIBUTE, MAX_UNEDITED_COPIES};
 use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATE_GROUP_SIZE, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
+use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES, LAST_RESERVED_ID};
 use omma_common::schema::values;
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{DuplicateState, GroupImage};
@@ -20,6 +20,7 @@ use omma_proto::v1::Decision;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
+use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::list;
 use crate::router::GroupReader;
@@ -36,6 +37,8 @@ pub(super) struct StoredImage {
     pub(super) attributes: Attributes,
     /// The file metadata, including the internal `evidence.*` attributes that help to tell an original from a copy.
     pub(super) file_attributes: Attributes,
+    /// The digests of the values that a client has supplied for the collection's own fields, if they were read.
+    pub(super) supplied_values: HashMap<FieldId, blake3::Hash>,
 }
 
 impl StoredImage {
@@ -54,6 +57,12 @@ impl StoredImage {
             }
         }
 
+        let supplied_values = values
+            .range(LAST_RESERVED_ID + 1..)
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(field, value)| (*field, blake3::hash(value)))
+            .collect();
+
         let mut duplicate_state = state::read(&values);
         // Bound the lists of the user's "not duplicates" decisions (`separations`) and of verified copies. Omma never
         // writes longer lists, but a modified backup could contain them.
@@ -68,6 +77,7 @@ impl StoredImage {
             duplicate_state,
             attributes,
             file_attributes,
+            supplied_values,
         }
     }
 
@@ -98,6 +108,13 @@ impl StoredImage {
     }
 }
 
+/// Returns the ID of the duplicate group of `image`, unless that group may span several namespaces.
+pub(super) fn valid_group_id(collection: &Collection, image: &GroupImage) -> Option<String> {
+    let membership = state::read(&image.values).membership?;
+    let is_valid = !collection.entry.namespaced || is_within_namespace(&image.id, &membership);
+    is_valid.then_some(membership.group_id)
+}
+
 /// Reads the images of the duplicate groups `ids`, in ID order, with the additional `fields`. The images stay encoded,
 /// because decoding multiplies their size. [`with_decoded_members`] decodes one group at a time.
 pub(super) async fn read_groups(
@@ -112,15 +129,10 @@ pub(super) async fn read_groups(
             .memory
             .reserve(images.iter().map(Message::encoded_len).sum())?;
         for image in images {
-            let attributes = values::decode_attributes(&image.values, DUPLICATES).attributes;
-            let group = groups
-                .entry(
-                    FileAttributesView(&attributes)
-                        .string(GROUP_ATTRIBUTE)
-                        .unwrap_or_default()
-                        .to_owned(),
-                )
-                .or_default();
+            let Some(group_id) = valid_group_id(reader.collection, &image) else {
+                continue;
+            };
+            let group = groups.entry(group_id).or_default();
             // Allow twice the maximum group size. Image IDs are often file paths, and while a client is syncing a
             // renamed folder, each image exists under both its old and its new ID.
             if group.len() < 2 * MAX_DUPLICATE_GROUP_SIZE {

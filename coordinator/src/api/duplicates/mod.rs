@@ -21,6 +21,7 @@ use omma_proto::v1 as pb;
 pub(crate) use self::decisions::decide;
 pub(crate) use self::groups::list;
 pub(crate) use self::lookup::{compare_collections, search_duplicates};
+use super::collections::namespaces;
 use super::jobs;
 use super::rpc::propose::propose;
 use super::rpc::rejections::collection_error;
@@ -36,6 +37,7 @@ pub(crate) async fn find(
     request: Arc<pb::FindDuplicatesRequest>,
 ) -> Result<pb::FindDuplicatesResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
+    namespaces::detect(&context, &collection).await?;
     let start = StartDuplicates {
         collection_uid: collection.entry.uid,
         time: Some(SystemTime::now().into()),

@@ -24,6 +24,7 @@ use prost::Message;
 
 use self::repeats::{BlockedIds, split_into_passes};
 use crate::access::Role;
+use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -77,10 +78,14 @@ pub(crate) async fn write_images(
     images: &[NewImage],
     write_id: &WriteId,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
+    let mut with_namespaces = None;
     // Finding duplicates reveals other stored images, so the write role is not enough.
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
+        with_namespaces = namespaces::detect(context, collection).await?;
     }
+    let collection = with_namespaces.as_deref().unwrap_or(collection);
+
     scatter_writes(context, collection, images, write_id, |images| {
         node::UpsertImagesRequest {
             images,
@@ -116,6 +121,8 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
     write_id: &WriteId,
     build_request: impl Fn(Vec<W>) -> node::UpsertImagesRequest + Copy,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
+    namespaces::record_writer(context, collection).await?;
+
     let cluster = context.cluster();
     let deadline = context.deadline;
     let passes = split_into_passes(images);

@@ -4,6 +4,7 @@ mod clean;
 mod commands;
 mod faults;
 mod incomplete;
+mod namespaces;
 mod originals;
 mod resharding;
 
@@ -26,4 +27,12 @@ fn variants(seed: u64) -> Result<[(String, Bytes); 5]> {
             jpeg(&resize(&original, 300, 225, FilterType::Lanczos3), 80)?,
         ),
     ])
+}
+
+/// Inserts a segment after the start marker of a JPEG.
+fn with_segment(jpeg: &[u8], marker: u8, content: &str) -> Bytes {
+    let length = (content.len() as u16 + 2).to_be_bytes();
+    [&jpeg[..2], &[0xFF, marker], &length, content.as_bytes(), &jpeg[2..]]
+        .concat()
+        .into()
 }

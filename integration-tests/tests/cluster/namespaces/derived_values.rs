@@ -18,6 +18,9 @@ async fn check_duplicates(marketplace: &Marketplace) -> Result<()> {
     let response = operator.fetch("POST shared/duplicates", &json!({})).await?;
     let job_id = response["job_id"].as_u64().context("no job ID")?;
     operator.grpc.wait_for_job(job_id, TIMEOUT).await?;
+    // The seller's writes have told the collection that it has namespaces.
+    let groups = operator.fetch("GET shared/duplicates", &Value::Null).await?["groups"].to_string();
+    ensure!(groups.contains("seller1/1") && !groups.contains("secret"), "{groups}");
     operator
         .fetch("POST shared/duplicates/decisions", &json!({ "hide": ["seller1/0"] }))
         .await?;
@@ -65,7 +68,7 @@ async fn check_duplicates(marketplace: &Marketplace) -> Result<()> {
     for (user, expects_duplicates) in [(operator, true), (seller, false)] {
         let response = user.grpc.images().batch_get_images(request.clone()).await?.into_inner();
         let token = String::from_utf8_lossy(&response.images[0].rename_token);
-        ensure!(token.contains("secret") == expects_duplicates, "{token:?}");
+        ensure!(token.contains("seller1/1") == expects_duplicates, "{token:?}");
     }
     Ok(())
 }

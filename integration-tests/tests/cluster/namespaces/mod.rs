@@ -173,8 +173,10 @@ impl Marketplace {
     }
 }
 
+/// Returns an image of `seller1`. The first two are duplicates of each other.
 fn own_image(seed: u64, n: u64) -> NewImage {
-    let mut image = vector_image(&format!("seller1/{n}"), unit_vector(&mut generator(seed, n), DIMENSION));
+    let embedding = unit_vector(&mut generator(seed, n.max(1)), DIMENSION);
+    let mut image = vector_image(&format!("seller1/{n}"), embedding);
     let title = ["red kettle", "blue kettle with a lid", "lantern"][n as usize % 3];
     image.attributes.extend([
         ("title".into(), string(title)),

@@ -9,12 +9,11 @@
 //! *candidates*, and are then compared with its representative.
 
 use std::collections::{BTreeMap, HashMap};
-use std::mem::take;
 
 use futures::future::try_join_all;
 use omma_common::duplicates::{FileQuality, state};
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::FieldId;
+use omma_common::ids::{FieldId, namespace_prefix};
 use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
 use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::schema::values;
@@ -42,11 +41,13 @@ pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE_ATTRIBUTES, DUPLICATES, D
 const RELATION_BYTES: usize = 300;
 
 /// The remaining work of a batch. It has four phases: read the `unread_ids` into `images`, build the match graph from
-/// the `images`, run the `verification`, and store the resulting `pending_changes`.
+/// the `images`, run the `verification`, and store the resulting `pending_changes`. The two middle phases run once for
+/// each namespace, so no group can span two.
 #[derive(Default)]
 pub(super) struct RegroupBatch {
     unread_ids: Vec<String>,
-    images: Vec<MatchedImage>,
+    /// The images by their namespace.
+    images: BTreeMap<Option<String>, Vec<MatchedImage>>,
     verification: Option<Verification>,
     pending_changes: Vec<DuplicateChange>,
     /// The initial memory estimate, from [`BatchPlan::bytes`].
@@ -91,13 +92,18 @@ impl RegroupBatch {
     /// Performs the next step. A step that fails can be retried.
     pub(super) async fn advance(&mut self, finder: &DuplicateFinder<'_>) -> Result<(), ApiError> {
         if !self.unread_ids.is_empty() {
-            self.images.extend(read_last_page(finder, &mut self.unread_ids).await?);
-        } else if !self.images.is_empty() {
-            let images = take(&mut self.images);
+            for image in read_last_page(finder, &mut self.unread_ids).await? {
+                self.images.entry(image.namespace.clone()).or_default().push(image);
+            }
+        } else if self.verification.is_none()
+            && let Some((_, images)) = self.images.pop_first()
+        {
             self.verification = Some(blocking(move || Verification::new(images)).await);
         } else if let Some(verification) = self.verification.take_if(|verification| verification.tasks.is_empty()) {
             // The round is complete. Either another round follows, or the groups are final.
-            (self.verification, self.pending_changes) = blocking(move || verification.next_round()).await;
+            let (verification, changes) = blocking(move || verification.next_round()).await;
+            self.verification = verification;
+            self.pending_changes.extend(changes);
         } else if let Some(Verification { graph, tasks, .. }) = &mut self.verification {
             let start = tasks.len().saturating_sub(DuplicateFinder::concurrency());
             let comparisons: Vec<_> = tasks[start..]
@@ -251,6 +257,7 @@ pub(super) async fn load_matched_images(
             .await?,
     );
 
+    let is_namespaced = finder.collection.header.namespaced;
     let to_matched_image = move |image: StoredImage| {
         let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
         let StoredImage { id, etag, values, .. } = image;
@@ -262,6 +269,7 @@ pub(super) async fn load_matched_images(
         matches.matches.truncate(MAX_LOADED_MATCHES);
         state.separations.truncate(MAX_SEPARATIONS);
         MatchedImage {
+            namespace: is_namespaced.then(|| namespace_prefix(&id).to_owned()),
             id,
             etag,
             content_hash,

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::state;
 use omma_common::error::ApiError;
-use omma_common::schema::built_in::DUPLICATES;
+use omma_common::ids::namespace_prefix;
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
+use omma_common::schema::values::Values;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, UpsertRecord};
 use prost::Message;
@@ -49,6 +51,16 @@ pub(crate) async fn apply_changes(
         if let Some((_, index)) = replica.try_propose(command, deadline).await? {
             return Ok(index);
         }
+    }
+}
+
+/// Removes the results of duplicate detection from the `values` that the image `id` inherits in a rename, if they stem
+/// from another namespace.
+pub(crate) fn drop_foreign_state(id: &str, values: &mut Values) {
+    let membership = state::read(values).membership;
+    if membership.is_some_and(|membership| namespace_prefix(&membership.group_id) != namespace_prefix(id)) {
+        values.remove(&DUPLICATES);
+        values.remove(&DUPLICATE_MATCHES);
     }
 }
 

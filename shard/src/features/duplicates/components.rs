@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use omma_common::duplicates::namespaces::content_key;
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use prost::Message;
 
@@ -24,9 +25,8 @@ const BATCH_BYTES_PER_ENCODED_BYTE: usize = 3;
 /// grows smoothly, whereas a hash table doubles.
 #[derive(Default)]
 pub(super) struct Components {
-    /// Indexes into `vertices`, keyed by the first 8 bytes of the content hash. A collision merely merges two
-    /// components.
-    vertex_indexes: BTreeMap<u64, usize>,
+    /// Indexes into `vertices`, by a hash of the content and the namespace. A collision merely merges two components.
+    vertex_indexes: BTreeMap<i64, usize>,
     vertices: Vec<Vertex>,
     /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
     images: BTreeMap<Box<str>, Option<ImageSummary>>,
@@ -37,7 +37,7 @@ pub(super) struct Components {
     pub(super) heavily_copied_ids: Vec<String>,
 }
 
-/// A vertex of the match graph, which stands for all images with the same content hash.
+/// A vertex of the match graph, which stands for all images of a namespace with the same content hash.
 struct Vertex {
     /// The index of the parent in the union-find forest. A root is its own parent.
     parent: usize,
@@ -67,9 +67,9 @@ impl Components {
     }
 
     pub(super) fn add(&mut self, image: &MatchedImage) {
-        let vertex = self.vertex_index(&image.content_hash);
+        let vertex = self.vertex_index(image, &image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
-            let other_vertex = self.vertex_index(&edge.content_hash);
+            let other_vertex = self.vertex_index(image, &edge.content_hash);
             let root = self.find_root(vertex);
             let other_root = self.find_root(other_vertex);
             self.vertices[root.max(other_root)].parent = root.min(other_root);
@@ -148,9 +148,9 @@ impl Components {
         batches
     }
 
-    /// Returns the index of the vertex for `content_hash`, and creates the vertex if necessary.
-    fn vertex_index(&mut self, content_hash: &[u8]) -> usize {
-        let key = content_hash.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+    /// Returns the index of the vertex for `content_hash` in the namespace of `image`. Creates it if necessary.
+    fn vertex_index(&mut self, image: &MatchedImage, content_hash: &[u8]) -> usize {
+        let key = content_key(content_hash, image.namespace.as_deref());
         *self.vertex_indexes.entry(key).or_insert_with(|| {
             self.vertices.push(Vertex {
                 parent: self.vertices.len(),

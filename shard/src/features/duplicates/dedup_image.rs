@@ -8,7 +8,7 @@ use omma_common::duplicates::FileAttributesView;
 use omma_common::duplicates::relation::{is_copy, reversed};
 use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
-use omma_common::ids::FieldId;
+use omma_common::ids::{FieldId, namespace_prefix};
 use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
@@ -27,6 +27,9 @@ pub(super) type ContentHash = [u8; 16];
 pub(crate) struct DedupImage {
     /// The image ID. Empty if the image is not stored in the searched collection.
     pub(crate) id: String,
+    /// The ID prefix of the image's namespace, in case that the searched collection has namespaces. `None` if the image
+    /// has no owner, like a file that is only a query. It is then compared with the images of all namespaces.
+    pub(crate) namespace: Option<String>,
     pub(super) content_hash: ContentHash,
     /// Whether the image was stored with an image file, rather than only with an embedding.
     pub(super) has_image_file: bool,
@@ -70,6 +73,7 @@ impl DedupImage {
             .contains_key(HAS_MATCHES_ATTRIBUTE);
         Self {
             id: id.to_owned(),
+            namespace: (!id.is_empty()).then(|| namespace_prefix(id).to_owned()),
             content_hash: content_hash.unwrap_or_default(),
             has_image_file: !digest.is_empty(),
             embedding,

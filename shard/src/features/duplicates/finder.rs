@@ -11,20 +11,21 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
+use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
 use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_common::error::ApiError;
-use omma_common::filter::{exists, not};
-use omma_common::ids::{FieldId, are_frames_of_one_video, video_of};
+use omma_common::filter::{all_of, begins_with, exists, not};
+use omma_common::ids::{FieldId, are_frames_of_one_video, namespace_prefix, video_of};
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
 use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonFailed, ComparisonResult};
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
-use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
+use omma_proto::v1::{Duplicate, DuplicatesOfImage, Filter, SkipReason};
 
 use super::dedup_image::{ContentHash, DedupImage, directed_relation};
 use crate::cluster::remote_collection::{RemoteCollection, Requester};
@@ -183,6 +184,18 @@ impl<'a> DuplicateFinder<'a> {
             .map(FieldView::space_id)
     }
 
+    /// Returns the ID prefix of the namespace in which the duplicates of `image` must be, or `None` if any will do.
+    fn namespace_of<'i>(&self, image: &'i DedupImage) -> Option<&'i str> {
+        image.namespace.as_deref().filter(|_| self.collection.header.namespaced)
+    }
+
+    /// Returns the filter that keeps other namespaces from crowding out the candidates for `image`. No filter selects
+    /// the IDs without a namespace, so the hits must still be checked.
+    fn namespace_filter(&self, image: &DedupImage) -> Option<Filter> {
+        let prefix = self.namespace_of(image).filter(|prefix| !prefix.is_empty())?;
+        Some(begins_with(ID_ATTRIBUTE, prefix))
+    }
+
     /// Returns the duplicates and similar shots of each query image, closest first. The `id` of each result is empty.
     pub(crate) async fn find_duplicates(
         &self,
@@ -221,6 +234,7 @@ impl<'a> DuplicateFinder<'a> {
                 query.embedding.is_empty(),
                 query.thumbnail.clone(),
                 video,
+                self.namespace_of(&query).map(str::to_owned),
             );
             let position = *position_by_content.entry(key).or_insert(distinct_queries.len());
             if position == distinct_queries.len() {
@@ -253,17 +267,15 @@ impl<'a> DuplicateFinder<'a> {
             .load_images(vec![id.to_owned()], include_embeddings)
             .await?
             .remove(id);
-        let embedding = query
-            .map(|query| query.embedding)
-            .filter(|embedding| !embedding.is_empty());
+        let Some(query) = query.filter(|query| !query.embedding.is_empty()) else {
+            return Ok(Vec::new());
+        };
+
+        let is_unmatched = not(exists(HAS_MATCHES_ATTRIBUTE));
+        let filter = all_of(self.namespace_filter(&query).into_iter().chain([is_unmatched]));
         let hits = self
             .collection
-            .search(
-                self.field,
-                embedding.as_slice(),
-                SEARCH_LIMIT,
-                Some(&not(exists(HAS_MATCHES_ATTRIBUTE))),
-            )
+            .search(self.field, &[query.embedding], SEARCH_LIMIT, Some(&filter))
             .await?
             .concat();
         Ok(hits
@@ -289,12 +301,12 @@ impl<'a> DuplicateFinder<'a> {
 
         let embeddings: Vec<_> = queries
             .iter()
-            .map(|query| query.embedding.clone())
-            .filter(|embedding| !embedding.is_empty())
+            .filter(|query| !query.embedding.is_empty())
+            .map(|query| (query.embedding.clone(), self.namespace_filter(query)))
             .collect();
         let mut hits = self
             .collection
-            .search(self.field, &embeddings, SEARCH_LIMIT, None)
+            .search_each(self.field, &embeddings, SEARCH_LIMIT)
             .await?
             .into_iter();
 
@@ -355,7 +367,12 @@ impl<'a> DuplicateFinder<'a> {
             let embedding = std::slice::from_ref(&query.embedding);
             let mut deeper_hits = self
                 .collection
-                .search(self.field, embedding, DEEP_SEARCH_LIMIT, None)
+                .search(
+                    self.field,
+                    embedding,
+                    DEEP_SEARCH_LIMIT,
+                    self.namespace_filter(query).as_ref(),
+                )
                 .await?
                 .concat();
             deeper_hits.retain(|hit| hit.score < lowest_score - SCORE_EPSILON);
@@ -386,6 +403,9 @@ impl<'a> DuplicateFinder<'a> {
         hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
         // The frames of one video show different moments, however similar they look.
         hits.retain(|hit| !are_frames_of_one_video(&hit.id, &query.id));
+        if let Some(namespace) = self.namespace_of(query) {
+            hits.retain(|hit| namespace_prefix(&hit.id) == namespace);
+        }
 
         let round_size = if self.collection.requester == Requester::Job {
             JOB_ROUND_SIZE

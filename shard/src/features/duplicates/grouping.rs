@@ -30,6 +30,8 @@ const MAX_CANDIDATES: usize = 2 * MAX_DUPLICATE_GROUP_SIZE;
 #[derive(Debug, Clone, Default)]
 pub(super) struct MatchedImage {
     pub(super) id: String,
+    /// The ID prefix of the image's namespace, or `None` if the collection has no namespaces.
+    pub(super) namespace: Option<String>,
     pub(super) etag: String,
     pub(super) content_hash: ContentHash,
     pub(super) quality: FileQuality,
@@ -45,7 +47,7 @@ pub(super) fn sorted_pair(a: ContentHash, b: ContentHash) -> HashPair {
     (a.min(b), a.max(b))
 }
 
-/// The match graph. Identical images share one vertex.
+/// The match graph of one namespace. Identical images share one vertex.
 pub(super) struct Graph {
     /// The images, ordered from the best representative to the worst.
     pub(super) images: Vec<MatchedImage>,

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use omma_common::duplicates::namespaces::is_namespaced_key;
 use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::filter::{all_of, equals, exists};
@@ -61,6 +62,12 @@ pub(crate) fn find(
     // A vector search can find a kept copy only if it has a value in one of the searched fields.
     if !all_images_have_one_of(&snapshot, &request.field_ids) {
         selections[0].kept = content_keys_of_images_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
+    }
+    // A group from before the collection had namespaces may hide one owner's image in favor of another's.
+    if header.namespaced {
+        for keys in &mut selections {
+            keys.kept.retain(|key| is_namespaced_key(*key));
+        }
     }
     Ok(GetKeptCopiesResponse { selections })
 }

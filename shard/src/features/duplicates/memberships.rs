@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use omma_common::duplicates::namespaces;
 use omma_common::duplicates::state::MAX_UNEDITED_COPIES;
 use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
 use omma_proto::v1::{Decision, DuplicateKind};
@@ -111,14 +112,9 @@ pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>
         .collect()
 }
 
-/// Returns the key by which hidden images refer to this image's content: the first 8 bytes of its content hash, with
-/// the lowest bit set so that the key never equals [`NO_KEPT_COPY`].
+/// Returns the key by which hidden images refer to this image's content. It never equals [`NO_KEPT_COPY`].
 fn content_key(image: &MatchedImage) -> i64 {
-    image
-        .content_hash
-        .first_chunk()
-        .map_or(0, |bytes| i64::from_le_bytes(*bytes))
-        | 1
+    namespaces::content_key(&image.content_hash, image.namespace.as_deref())
 }
 
 /// Returns the new membership of each image, or `None` if it is in no group.

@@ -19,7 +19,7 @@ const MIN_PIXEL_RATIO_TO_IGNORE_EDITS: u64 = 3;
 pub(super) struct QualitySignals {
     is_cropped: bool,
     is_edited: bool,
-    /// Whether an unedited copy is clearly better, because this image is downscaled, upscaled or damaged.
+    /// Whether an unedited copy has an advantage, because this image is smaller, upscaled or damaged.
     is_inferior: bool,
     /// Whether the image has an unedited copy. Comparing an image with its mirrored version cannot show which is the
     /// original, so the one that has such a copy is preferred.
