@@ -77,6 +77,9 @@ FROM base AS coordinator
 LABEL org.opencontainers.image.title="Omma coordinator"
 COPY --from=builder /out/omma-coordinator /usr/local/bin/
 ENV OMMA_LISTEN=0.0.0.0:7700 OMMA_ADMIN_LISTEN=0.0.0.0:7710
+# After a recovery from quorum loss, the coordinator stores the new cluster ID here.
+ENV XDG_STATE_HOME=/var/lib/omma
+VOLUME /var/lib/omma
 EXPOSE 7700 7710
 ENTRYPOINT ["tini", "--", "omma-coordinator"]
 

@@ -39,6 +39,7 @@ services:
       OMMA_INSECURE_PLAINTEXT: "true"
       OMMA_TRACE_SAMPLE: "1"
     ports: ["127.0.0.1:7700:7700"]
+    volumes: ["coordinator:/var/lib/omma"]
 
   shard-0:
     <<: *shard
@@ -111,6 +112,7 @@ services:
     ports: ["127.0.0.1:16686:16686"]
 
 volumes:
+  coordinator:
   shard-0:
   shard-1:
   shard-2:

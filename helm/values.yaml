@@ -360,8 +360,8 @@ networkPolicy:
   enabled: true
   # NetworkPolicy peers that may access the APIs and the web UI; unrestricted if empty.
   clients: []
-  # Pods that may read metrics; all pods of the Kubernetes cluster by default, none if empty.
-  metrics: [{namespaceSelector: {}}]
+  # NetworkPolicy peers that may read metrics, such as the namespace of Prometheus; none if empty.
+  metrics: []
   # Additional egress rules for all pods. See docs/operations/kubernetes.md for the default rules.
   extraEgress: []
 
@@ -378,9 +378,11 @@ telemetry:
 
 # Objects for the Prometheus operator and Grafana.
 monitoring:
+  # Adds the metrics of each collection and tenant, whose names everyone who may read metrics then sees.
+  names: false
   # ServiceMonitor, which lets Prometheus read the metrics.
   serviceMonitor:
-    # Creates the ServiceMonitor. Requires the Prometheus Operator CRDs.
+    # Creates the ServiceMonitor. Requires the Prometheus Operator CRDs, and networkPolicy.metrics.
     enabled: false
     # Scrape interval, at most 60s or 1m. With a longer interval, alerts would miss events.
     interval: 15s  # @schema {pattern: "^(([1-9]|[1-5][0-9]|60)s|1m)$"}

@@ -85,7 +85,8 @@ def is_hook(obj: dict) -> bool:
 
 
 GPU = {"shard": {"gpu": {"enabled": True, "runtimeClassName": "nvidia", "count": 2}}}
-ENCODER_POOL = {
+SCRAPED = {"networkPolicy": {"metrics": [{"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}]}}
+ENCODER_POOL = SCRAPED | {
     "encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}},
     "monitoring": {"serviceMonitor": {"enabled": True}},
 }
@@ -94,7 +95,7 @@ EXISTING_SECRETS = {
     "tls": {"source": "existing", "existing": {"public": "a", "coordinator": "b", "shard": "c"}},
     "auth": {"existingSecret": "keys"},
 }
-MONITORED = {
+MONITORED = SCRAPED | {
     "monitoring": {name: {"enabled": True} for name in ("serviceMonitor", "prometheusRule", "dashboards")},
     "telemetry": {"otlpEndpoint": "http://collector.monitoring:4317", "logJson": False},
 }

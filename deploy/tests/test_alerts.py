@@ -63,7 +63,7 @@ def test_every_alert_has_a_runbook():
 
 def test_the_base_url_applies_to_every_runbook():
     monitoring = MONITORED["monitoring"] | {"prometheusRule": {"enabled": True, "runbookBaseUrl": "https://git.example.com/omma/"}}
-    groups = find_object(render(OFFLINE | {"monitoring": monitoring}), "PrometheusRule", "omma")["spec"]["groups"]
+    groups = find_object(render(OFFLINE | MONITORED | {"monitoring": monitoring}), "PrometheusRule", "omma")["spec"]["groups"]
     urls = [rule["annotations"]["runbook_url"] for group in groups for rule in group["rules"]]
     assert {url.partition("/docs/")[0] for url in urls} == {"https://git.example.com/omma"}
 

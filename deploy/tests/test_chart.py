@@ -288,11 +288,22 @@ def test_autoscaling_owns_the_number_of_coordinators():
     assert find_object(render(values), "HorizontalPodAutoscaler", "omma-coordinator")["spec"]["maxReplicas"] == 10
 
 
-def test_an_empty_list_closes_the_metrics_ports():
+def test_the_metrics_ports_are_closed_by_default():
     for name in ("omma-coordinator", "omma-shard"):
-        ingress = find_object(render({"networkPolicy": {"metrics": []}}), "NetworkPolicy", name)["spec"]["ingress"]
+        ingress = find_object(render(), "NetworkPolicy", name)["spec"]["ingress"]
         ports = {port["port"] for rule in ingress for port in rule["ports"]}
         assert ports and not ports & {7710, 7711}, name
+
+
+def test_metrics_name_collections_only_on_request():
+    for server in (coordinator, shard):
+        assert "OMMA_METRICS_NAMES" not in container_env(server(MONITORED))
+        assert container_env(server({"monitoring": {"names": True}}))["OMMA_METRICS_NAMES"] == "everyone"
+
+
+def test_anonymous_clients_are_only_allowed_without_authentication():
+    assert "OMMA_INSECURE_ANONYMOUS" not in container_env(coordinator())
+    assert container_env(coordinator({"auth": {"enabled": False}}))["OMMA_INSECURE_ANONYMOUS"] == "true"
 
 
 def test_metrics_of_all_pods_are_found():
@@ -371,6 +382,7 @@ def test_traces_have_an_endpoint_and_an_open_port():
         ({"shard": {"replicas": "three"}}, "replicas"),
         ({"shard": {"persistence": {"size": "20"}}}, "size"),
         ({"telemetry": {"otlpEndpoint": "collector"}}, "otlpEndpoint"),
+        ({"monitoring": {"serviceMonitor": {"enabled": True}}}, "networkPolicy.metrics"),
         ({"monitoring": {"serviceMonitor": {"interval": "90s"}}}, "interval"),
         ({"monitoring": {"serviceMonitor": {"interval": "2m"}}}, "interval"),
     ],

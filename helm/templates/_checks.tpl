@@ -75,6 +75,9 @@
 {{- if and .Values.auth.enabled (not $tls.enabled) -}}
 {{- fail "auth.enabled without tls.enabled would send API keys in plain text. Turn TLS on, or both off." -}}
 {{- end -}}
+{{- if and .Values.monitoring.serviceMonitor.enabled .Values.networkPolicy.enabled (not .Values.networkPolicy.metrics) -}}
+{{- fail "The NetworkPolicies would block the scrapes of monitoring.serviceMonitor. List Prometheus in networkPolicy.metrics, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]." -}}
+{{- end -}}
 {{- $jwt := .Values.auth.jwt -}}
 {{- if and (values $jwt | compact) (not (and $jwt.issuer $jwt.audience .Values.auth.enabled)) -}}
 {{- fail "auth.jwt needs issuer and audience, and auth.enabled." -}}

@@ -111,6 +111,10 @@ readinessProbe:
 - name: OMMA_LOG
   value: {{ . | quote }}
 {{- end }}
+{{- if .root.Values.monitoring.names }}
+- name: OMMA_METRICS_NAMES
+  value: everyone
+{{- end }}
 {{- if $tls.enabled }}
 - name: OMMA_PEER_TLS_CERT
   value: /etc/omma/tls-peer/tls.crt

@@ -49,6 +49,9 @@ spec:
             - name: OMMA_CLUSTER_ID
               value: {{ . | quote }}
             {{- end }}
+            # Lets a restarted container remember a recovery. A new pod needs coordinator.clusterId.
+            - name: XDG_STATE_HOME
+              value: /tmp
             - name: OMMA_DELETED_COLLECTION_RETENTION
               value: {{ $values.deletedCollectionRetention | quote }}
             {{- if .Values.tls.enabled }}
@@ -60,6 +63,9 @@ spec:
             {{- if .Values.auth.enabled }}
             - name: OMMA_API_KEYS
               value: /etc/omma/api-keys/keys
+            {{- else if .Values.tls.enabled }}
+            - name: OMMA_INSECURE_ANONYMOUS
+              value: "true"
             {{- end }}
             {{- if $jwt.issuer }}
             - name: OMMA_JWT_ISSUER
