@@ -128,7 +128,7 @@ pub(crate) async fn encoder_command(
     node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&admin_listen, vec![probes.clone()]).await?;
+    let _admin = Admin::serve(&admin_listen, vec![probes.clone()], telemetry_args.metrics_names).await?;
     let result = omma_shard::run_encoder_node(node, probes, shutdown).await;
     result.map_err(|error| CliError::Failed(format!("the encoder node ended: {error}")))
 }
@@ -138,23 +138,44 @@ fn parse_flags<T: Parser>(name: &str, flags: Vec<OsString>) -> T {
     T::parse_from(std::iter::once(OsString::from(name)).chain(flags))
 }
 
+/// Parses the flags of a shard node. Exits the process on errors.
+pub(crate) fn parse_shard_flags(flags: Vec<OsString>) -> omma_shard::ShardArgs {
+    parse_flags::<ShardCommand>("omma shard", flags).shard
+}
+
+/// Parses the flags of a coordinator. Exits the process on errors.
+pub(crate) fn parse_coordinator_flags(flags: Vec<OsString>) -> omma_coordinator::Args {
+    parse_flags::<CoordinatorCommand>("omma coordinator", flags).args
+}
+
 /// `omma shard FLAGS`: runs a shard node until SIGINT or SIGTERM.
 pub(crate) async fn shard_command(flags: Vec<OsString>) -> Result<(), CliError> {
-    let command: ShardCommand = parse_flags("omma shard", flags.clone());
+    let command: ShardCommand = parse_flags("omma shard", flags);
     let _telemetry = init_telemetry("omma-shard", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&command.admin_listen, vec![probes.clone()]).await?;
-    run_shard(flags, probes, None, shutdown).await
+    let _admin = Admin::serve(
+        &command.admin_listen,
+        vec![probes.clone()],
+        command.telemetry.metrics_names,
+    )
+    .await?;
+    let listener = bind(&command.shard.listen).await?;
+    run_shard(command.shard, Some(listener), probes, None, shutdown).await
 }
 
 /// `omma coordinator FLAGS`: runs a coordinator until SIGINT or SIGTERM.
 pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliError> {
-    let command: CoordinatorCommand = parse_flags("omma coordinator", flags.clone());
+    let command: CoordinatorCommand = parse_flags("omma coordinator", flags);
     let _telemetry = init_telemetry("omma-coordinator", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&command.admin_listen, vec![probes.clone()]).await?;
+    let _admin = Admin::serve(
+        &command.admin_listen,
+        vec![probes.clone()],
+        command.telemetry.metrics_names,
+    )
+    .await?;
     let http = match &command.args.http {
         Some(address) => Some(bind(address).await?),
         None => None,
@@ -163,19 +184,18 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
     let in_process = None;
     let originals = None;
     let activities = omma_coordinator::Activities::default();
-    run_coordinator(flags, probes, in_process, originals, activities, http, shutdown).await
+    run_coordinator(command.args, probes, in_process, originals, activities, http, shutdown).await
 }
 
 /// Runs a shard node in this process until `shutdown`. The caller is responsible for the admin port. A coordinator in
 /// the same process connects through `in_process`.
 pub(crate) async fn run_shard(
-    flags: Vec<OsString>,
+    args: omma_shard::ShardArgs,
+    listener: Option<TcpListener>,
     probes: Probes,
     in_process: Option<InProcessChannel>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
-    let args = parse_flags::<ShardCommand>("omma shard", flags).shard;
-    let listener = bind(&args.listen).await?;
     let config = omma_shard::ShardConfig {
         probes,
         in_process,
@@ -190,7 +210,7 @@ pub(crate) async fn run_shard(
 /// connects to a shard node in the same process, and `http` is the listener for the REST API. `originals` lets the
 /// coordinator serve the original image files, which the cluster does not store. The web UI shows `activities`.
 pub(crate) async fn run_coordinator(
-    flags: Vec<OsString>,
+    args: omma_coordinator::Args,
     probes: Probes,
     in_process: Option<InProcessChannel>,
     originals: Option<std::sync::Arc<dyn omma_coordinator::Originals>>,
@@ -198,7 +218,6 @@ pub(crate) async fn run_coordinator(
     http: Option<TcpListener>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
-    let args = parse_flags::<CoordinatorCommand>("omma coordinator", flags).args;
     let grpc = bind(&args.listen).await?;
     omma_coordinator::run(
         grpc,
@@ -219,7 +238,7 @@ pub(crate) async fn run_coordinator(
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
     let to_cli_error = |source: io::Error| {
         let hint = "the address is in use. Is Omma already running? To run a second `omma serve`, give it its own \
-                    ports with --listen, --shard-listen and --http";
+                    ports with --listen and --http";
         let source = if source.kind() == ErrorKind::AddrInUse {
             io::Error::new(source.kind(), hint)
         } else {

@@ -26,9 +26,9 @@ var (
 func TestMain(m *testing.M) {
 	data := must(os.MkdirTemp("", "omma"))
 	defer os.RemoveAll(data)
-	addresses := freeAddresses(3)
+	addresses := freeAddresses(2)
 	server := exec.Command(cmp.Or(os.Getenv("OMMA_BINARY"), "../../target/debug/omma"), "serve", "--data", data,
-		"--listen", addresses[0], "--shard-listen", addresses[1], "--http", addresses[2], "--log", "error", "--exit-on-stdin-eof")
+		"--listen", addresses[0], "--http", addresses[1], "--log", "error", "--exit-on-stdin-eof")
 	server.Stderr = os.Stderr
 	stdin := must(server.StdinPipe())
 	stdout := must(server.StdoutPipe())

@@ -55,8 +55,8 @@ pub struct Args {
         required = true
     )]
     pub shard_nodes: Vec<String>,
-    /// Use only the cluster with this ID, and later recoveries of it. Set it after `omma cluster recover`, so that the
-    /// coordinator never uses lost nodes that return.
+    /// Use only the cluster with this ID, and later recoveries of it. It keeps a coordinator that has not seen the
+    /// latest `omma cluster recover` from using lost nodes that return.
     #[arg(long, value_name = "ID", env = "OMMA_CLUSTER_ID")]
     pub cluster_id: Option<String>,
     /// Request limits.
@@ -113,7 +113,7 @@ pub struct HttpArgs {
     pub http_origin: Vec<String>,
 }
 
-/// Authentication flags. If none is set, all requests are allowed.
+/// Authentication flags. Without API keys or tokens, all requests are allowed.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct AccessArgs {
     /// File of hashed API keys, as created by `omma keys new`. Reloaded when it changes.
@@ -142,9 +142,18 @@ pub struct AccessArgs {
     /// tokens need the claims omma_roles and omma_collections. See "Single sign-on" in the manual.
     #[arg(long, env = "OMMA_JWT_CLAIM_MAPPING", value_name = "JSON", requires = "jwt_issuer")]
     pub jwt_claim_mapping: Option<String>,
+    /// Allow TLS connections from other machines although neither --api-keys nor --jwt-issuer is set. Anyone on the
+    /// network can then read and change all data.
+    #[arg(long, env = "OMMA_INSECURE_ANONYMOUS")]
+    pub insecure_anonymous: bool,
 }
 
 impl AccessArgs {
+    /// Returns whether clients need an API key or a token.
+    pub fn requires_credentials(&self) -> bool {
+        self.api_keys.is_some() || self.jwt_issuer.is_some()
+    }
+
     /// Returns the JWT settings, or `None` if JWT authentication is disabled.
     pub(crate) fn jwt_config(&self) -> Option<JwtConfig> {
         let issuer = self.jwt_issuer.clone()?;

@@ -45,7 +45,7 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
     let _telemetry = cli.telemetry.init("omma-coordinator")?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&cli.admin_listen, vec![probes.clone()]).await?;
+    let _admin = Admin::serve(&cli.admin_listen, vec![probes.clone()], cli.telemetry.metrics_names).await?;
     let grpc = bind(&cli.args.listen).await?;
     let http = OptionFuture::from(cli.args.http.as_deref().map(bind))
         .await

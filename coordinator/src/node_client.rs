@@ -9,7 +9,6 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::generation::Generation;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::rpc::InProcessChannel;
 use omma_common::rpc_span::RpcSpan;
 use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
@@ -278,16 +277,13 @@ impl NodeClient {
 #[derive(Debug)]
 pub(crate) struct NodePool {
     dialer: Dialer,
-    in_process: Option<InProcessChannel>,
     clients: Mutex<HashMap<String, Arc<NodeClient>>>,
 }
 
 impl NodePool {
-    /// Creates an empty pool. Requests to the `in_process` node bypass the network.
-    pub(crate) fn new(dialer: Dialer, in_process: Option<InProcessChannel>) -> Self {
+    pub(crate) fn new(dialer: Dialer) -> Self {
         Self {
             dialer,
-            in_process,
             clients: Mutex::new(HashMap::new()),
         }
     }
@@ -304,11 +300,9 @@ impl NodePool {
             return Ok(Arc::clone(client));
         }
 
-        let transport = match &self.in_process {
-            Some(in_process) if in_process.address() == address => {
-                Transport::new(in_process.clone().map_err(Status::from_error))
-            }
-            _ => self.connect_lazily(address)?,
+        let transport = match self.dialer.in_process(address) {
+            Some(in_process) => Transport::new(in_process.clone().map_err(Status::from_error)),
+            None => self.connect_lazily(address)?,
         };
         let client = Arc::new(NodeClient {
             address: address.to_owned(),
@@ -352,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_has_one_client() {
-        let nodes = NodePool::new(Dialer::default(), None);
+        let nodes = NodePool::new(Dialer::default());
         let client = nodes.get("127.0.0.1:1").unwrap();
         assert!(Arc::ptr_eq(&client, &nodes.get("127.0.0.1:1").unwrap()));
         nodes.retain(&BTreeSet::new());
@@ -362,12 +356,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_unreachable_node_is_avoided() {
-        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default(), None)).await;
-        assert_unreachable_node_is_avoided(&NodePool::new(
-            Dialer::default(),
-            Some(InProcessChannel::new("127.0.0.1:1")),
-        ))
-        .await;
+        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default())).await;
+        let dialer = Dialer::default().with_in_process(Some(omma_common::rpc::InProcessChannel::new(None)));
+        assert_unreachable_node_is_avoided(&NodePool::new(dialer)).await;
     }
 
     async fn assert_unreachable_node_is_avoided(nodes: &NodePool) {

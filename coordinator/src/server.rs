@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use omma_common::admin::{HealthSource, Probes};
 use omma_common::rpc::{RpcLayer, TracePolicy};
-use omma_common::serve::{ConnectionLimits, listen};
+use omma_common::serve::listen;
 use omma_common::shutdown::Shutdown;
 use omma_common::tls::args::{http_port_security, peer_dialer, public_port_security};
 use tokio::net::TcpListener;
@@ -21,7 +21,7 @@ use tower::{BoxError, ServiceBuilder, service_fn};
 
 use crate::access::{AdmissionLayer, Authenticator};
 use crate::api::{Api, RPC_TABLE, transport_errors};
-use crate::cluster_map::ClusterCache;
+use crate::cluster_map::{ClusterCache, Recoveries};
 use crate::config::Args;
 use crate::context::Coordinator;
 use crate::http::originals::OriginalSource;
@@ -55,8 +55,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// collections). The health status is `NOT_SERVING` until then, and whenever no shard node has responded for a while.
 ///
 /// # Errors
-/// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if traffic would cross the
-/// network unencrypted although the flags do not allow plaintext.
+/// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if a port would be open to
+/// the network without encryption or without credentials, although the flags do not allow that.
 // The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
 #[inline(never)]
 pub fn run(
@@ -81,7 +81,14 @@ async fn run_until_shutdown(
         .map(|address| http_port_security(&security, args.peer_tls.plaintext(), address))
         .transpose()?;
 
-    let coordinator = build_coordinator(&args, address, http_address, shutdown.clone())?;
+    for address in [Some(address), http_address].into_iter().flatten() {
+        check_authentication(&args, address)?;
+    }
+    if !args.access.requires_credentials() {
+        args.probes.mark_open(args.peer_tls.plaintext());
+    }
+
+    let coordinator = build_coordinator(&args, shutdown.clone()).await?;
     crate::metrics::init();
     let source: Arc<dyn HealthSource> = coordinator.clone();
     args.probes.set_health_source(&source);
@@ -113,11 +120,6 @@ async fn run_until_shutdown(
             .originals
             .clone()
             .map(|originals| OriginalSource::new(originals, coordinator.cluster.watch()));
-        // The HTTP port accepts a quarter as many connections as the gRPC port.
-        let connections = ConnectionLimits {
-            max_connections: connections.max_connections.div_ceil(4),
-            ..connections
-        };
         // The web UI shows this gRPC endpoint in example commands, which the user runs on the server's machine.
         let local_address = if address.ip().is_unspecified() {
             SocketAddr::from(([127, 0, 0, 1], address.port()))
@@ -128,6 +130,7 @@ async fn run_until_shutdown(
         let web_ui_config = http::WebUiConfig {
             endpoint,
             cluster_map: coordinator.cluster.watch(),
+            hides_image_hosts: args.access.requires_credentials(),
         };
         let incoming = listen(listener, security, connections);
         http::serve(
@@ -168,33 +171,46 @@ async fn run_until_shutdown(
     }
 }
 
-/// Creates the state that all requests share. Warns if a port accepts unauthenticated requests from other machines.
-fn build_coordinator(
-    args: &Args,
-    grpc: SocketAddr,
-    http: Option<SocketAddr>,
-    shutdown: Shutdown,
-) -> Result<Arc<Coordinator>, BoxError> {
+/// Checks that other machines need credentials for the port at `address`, unless the flags opt out of that.
+fn check_authentication(args: &Args, address: SocketAddr) -> Result<(), String> {
+    // `--insecure-plaintext` opens a port without TLS to everyone. It says nothing about a port with TLS.
+    let is_open_plaintext = args.public_tls.files().is_none() && args.peer_tls.insecure_plaintext;
+    let is_loopback = address.ip().to_canonical().is_loopback();
+    if is_loopback || args.access.requires_credentials() || is_open_plaintext || args.access.insecure_anonymous {
+        return Ok(());
+    }
+    Err(format!(
+        "the listening address {address} is not on loopback and has no authentication: set --api-keys (`omma keys new` \
+         makes keys) or --jwt-issuer, or use --insecure-anonymous, which lets everybody on the network read and change \
+         all data"
+    ))
+}
+
+/// Creates the state that all requests share.
+async fn build_coordinator(args: &Args, shutdown: Shutdown) -> Result<Arc<Coordinator>, BoxError> {
     let seeds = args.seed_addresses();
-    let plaintext = args.peer_tls.plaintext();
     if seeds.is_empty() {
         return Err("no shard node is configured: set --shard-nodes".into());
     }
 
-    let dialer = peer_dialer(args.peer_tls.files().as_ref(), plaintext, &seeds)?;
+    let peer_tls = &args.peer_tls;
+    let dialer = peer_dialer(
+        peer_tls.files().as_ref(),
+        peer_tls.plaintext(),
+        &seeds,
+        args.in_process.clone(),
+    )?;
     let authenticator = Authenticator::new(&args.access)?;
-    for address in [Some(grpc), http].into_iter().flatten() {
-        if !authenticator.requires_credentials() && !address.ip().is_loopback() {
-            tracing::warn!(
-                %address,
-                "anyone who can reach this port can read, write and delete all data: \
-                 use --api-keys FILE to require keys"
-            );
-        }
-    }
 
+    // A coordinator that shares its process with the cluster's only node cannot reach lost nodes.
+    let recoveries = match Recoveries::default_path().filter(|_| args.in_process.is_none()) {
+        Some(path) => Recoveries::load(path).await?,
+        None => Recoveries::default(),
+    };
     let pinned_id = args.cluster_id.clone().filter(|id| !id.is_empty());
-    let cluster = ClusterCache::new(seeds, NodePool::new(dialer, args.in_process.clone())).with_pinned_id(pinned_id);
+    let cluster = ClusterCache::new(seeds, NodePool::new(dialer))
+        .with_pinned_id(pinned_id)
+        .with_recoveries(recoveries);
     Ok(Arc::new(Coordinator::new(
         cluster,
         args.limits,
@@ -277,4 +293,38 @@ fn reflection_service() -> Result<
         .with_service_name("grpc.health.v1.Health")
         .with_service_name("grpc.reflection.v1.ServerReflection")
         .build_v1()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    #[test]
+    fn other_machines_need_credentials_unless_a_flag_opts_out() {
+        for (flags, is_allowed) in [
+            ("--tls-cert=c --tls-key=k", false),
+            ("--tls-cert=c --tls-key=k --insecure-plaintext", false),
+            ("--tls-cert=c --tls-key=k --insecure-anonymous", true),
+            ("--tls-cert=c --tls-key=k --api-keys=keys", true),
+            ("--tls-cert=c --tls-key=k --jwt-issuer=i --jwt-audience=a", true),
+            ("--insecure-plaintext", true),
+        ] {
+            let args = Cli::parse_from(["x", "--shard-nodes=a:1"].into_iter().chain(flags.split(' '))).args;
+            let check = |address: &str| check_authentication(&args, address.parse().unwrap()).is_ok();
+            for address in ["0.0.0.0:1", "[::]:1", "192.0.2.1:1"] {
+                assert_eq!(check(address), is_allowed, "{address} {flags}");
+            }
+            for address in ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
+                assert!(check(address), "{address} {flags}");
+            }
+        }
+    }
 }

@@ -73,7 +73,6 @@ def serve(binary, folder):
         "--data=data",
         f"--listen={server.grpc_address}",
         f"--http={server.http_address}",
-        f"--shard-listen={free_address()}",
         "--shard-flag=ivf-threshold=1000",
         "--shard-flag=exact-search-below=1",
         "--exit-on-stdin-eof",

@@ -59,7 +59,7 @@ def use_generated_client(url: str, image_path: Path) -> None:
 def main() -> None:
     omma, image_path = (Path(argument).resolve() for argument in sys.argv[1:])
     http = free_address()
-    ports = ["--http", http, "--listen", free_address(), "--shard-listen", free_address()]
+    ports = ["--http", http, "--listen", free_address()]
     serve = [omma, "serve", "--data", "data", "--log", "warn", "--exit-on-stdin-eof", *ports]
 
     with tempfile.TemporaryDirectory() as folder:

@@ -59,9 +59,9 @@ def free_addresses(count):
 
 
 @contextlib.contextmanager
-def server(data, grpc, shard, http):
+def server(data, grpc, http):
     """Runs `omma serve` with the data folder `data`. The other arguments are the addresses that it listens on."""
-    flags = ["--data", data, "--listen", grpc, "--shard-listen", shard, "--http", http, "--log", "warn", "--exit-on-stdin-eof"]
+    flags = ["--data", data, "--listen", grpc, "--http", http, "--log", "warn", "--exit-on-stdin-eof"]
     with subprocess.Popen([OMMA, "serve", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT) as process:
         if not process.stdout.readline():
             raise RuntimeError("omma serve has not started")

@@ -9,8 +9,8 @@ from program import free_addresses, server
 
 
 def openapi():
-    grpc, shard, http = free_addresses(3)
-    with tempfile.TemporaryDirectory() as data, server(data, grpc, shard, http):
+    grpc, http = free_addresses(2)
+    with tempfile.TemporaryDirectory() as data, server(data, grpc, http):
         connection = HTTPConnection(http, timeout=60)
         connection.request("GET", "/v1/openapi.json")
         return json.load(connection.getresponse())

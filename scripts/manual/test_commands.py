@@ -29,11 +29,11 @@ class Network:
     def __init__(self):
         self.prefix = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}."
         self.host = f"{self.prefix}100"
-        self.grpc, self.shard, self.http = (f"{self.host}:{port}" for port in (7700, 7701, 8080))
+        self.grpc, self.http = (f"{self.host}:{port}" for port in (7700, 8080))
 
     def adapt(self, script):
         """Rewrites a script to use this page's loopback addresses instead of the addresses in the manual."""
-        serve = f"omma serve --listen {self.grpc} --shard-listen {self.shard} --http {self.http} "
+        serve = f"omma serve --listen {self.grpc} --http {self.http} "
         script = script.replace("127.0.0.1", self.host).replace("10.0.0.", self.prefix).replace("omma serve ", serve)
         return f"export OMMA_ENDPOINT=http://{self.grpc}\n{script}"
 
@@ -105,5 +105,5 @@ def test_the_commands_succeed(page, homes):
         # The page assumes that the reader added this model in the quickstart.
         setup += "omma collection add-model siglip2\n"
     extra_checks = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
-    with server(folder / "omma-data", network.grpc, network.shard, network.http):
+    with server(folder / "omma-data", network.grpc, network.http):
         run(network.adapt(f"{setup}{page_script(page)}\n{extra_checks}"), folder)

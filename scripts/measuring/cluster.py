@@ -164,7 +164,7 @@ class Cluster:
         if self.nodes == 1:
             self.coordinator = self.shards[0]
             self.http_address = f"127.0.0.1:{free_port()}"
-            self.coordinator.flags += ["--shard-listen", f"127.0.0.1:{free_port()}", "--http", self.http_address]
+            self.coordinator.flags += ["--http", self.http_address]
             self.coordinator.cgroup = self.cgroup
             self.coordinator.start()
         else:

@@ -72,7 +72,7 @@ def start_server(folder):
     endpoint = free_address()
     admin = free_address()
     command = [os.environ["OMMA_BINARY"], "serve", "--data", folder, "--log", "warn", "--exit-on-stdin-eof"]
-    command += ["--listen", endpoint, "--admin-listen", admin, "--shard-listen", free_address(), "--http", free_address()]
+    command += ["--listen", endpoint, "--admin-listen", admin, "--http", free_address()]
     with subprocess.Popen(command, stdin=subprocess.PIPE, env=os.environ | onnxruntime_env()) as server:
         try:
             wait_until_ready(server, endpoint)

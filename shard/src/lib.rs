@@ -11,7 +11,7 @@
 //!
 //! # async fn example(args: omma_shard::ShardArgs) -> Result<(), Box<dyn std::error::Error>> {
 //! let listener = tokio::net::TcpListener::bind(&args.listen).await?;
-//! omma_shard::run(listener, args.config(), Shutdown::on_signals()).await?;
+//! omma_shard::run(Some(listener), args.config(), Shutdown::on_signals()).await?;
 //! # Ok(())
 //! # }
 //! ```
@@ -25,6 +25,7 @@ mod background;
 mod broken;
 mod cluster;
 mod config;
+mod data_folder;
 pub mod disk_space;
 mod error;
 mod features;
@@ -57,6 +58,7 @@ use std::time::Duration;
 
 pub use config::{EncoderArgs, ShardArgs, ShardConfig};
 pub use error::NodeError;
+use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 pub use memory::free_memory_bytes;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
@@ -70,7 +72,10 @@ use tokio::time::timeout;
 /// How long a shutdown waits for requests in flight. A limit is needed because streams from peers never end.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs a shard node on `listener` until the shutdown begins or a replica fails, then stops the node.
+/// Runs a shard node on `listener` until the shutdown begins or a replica fails, then stops the node. Without a
+/// listener, the node is reachable only through [`ShardConfig::in_process`].
+///
+/// Sets the process's umask, so that all files that it creates from then on are private to its user.
 ///
 /// # Errors
 /// Fails if the data folder, the encoder or the TLS settings are unusable, or if a replica, a store or the gRPC server
@@ -78,19 +83,31 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 // The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
 #[inline(never)]
 pub fn run(
-    listener: TcpListener,
+    listener: Option<TcpListener>,
     config: ShardConfig,
     shutdown: Shutdown,
 ) -> LocalBoxFuture<'static, Result<(), NodeError>> {
     Box::pin(run_until_shutdown(listener, config, shutdown))
 }
 
-async fn run_until_shutdown(listener: TcpListener, config: ShardConfig, shutdown: Shutdown) -> Result<(), NodeError> {
-    let address = listener.local_addr().map_err(|error| NodeError::Serve(error.into()))?;
+async fn run_until_shutdown(
+    listener: Option<TcpListener>,
+    config: ShardConfig,
+    shutdown: Shutdown,
+) -> Result<(), NodeError> {
     let tls_files = config.flags.peer_tls.files();
     let plaintext = config.flags.peer_tls.plaintext();
-    let security = peer_port_security(tls_files.as_ref(), plaintext, address)?;
-    let dialer = peer_dialer(tls_files.as_ref(), plaintext, &config.peers)?;
+    let port = match listener {
+        Some(listener) => {
+            let address = listener.local_addr().map_err(|error| NodeError::Serve(error.into()))?;
+            Some((listener, peer_port_security(tls_files.as_ref(), plaintext, address)?))
+        }
+        None => None,
+    };
+    let dialer = peer_dialer(tls_files.as_ref(), plaintext, &config.peers, config.in_process.clone())?;
+    if tls_files.is_none() {
+        config.probes.mark_open(plaintext);
+    }
 
     metrics::init();
     omma_encoder::init_metrics();
@@ -101,9 +118,19 @@ async fn run_until_shutdown(listener: TcpListener, config: ShardConfig, shutdown
     };
     probes.set_health_source(&(node.clone() as Arc<dyn HealthSource>));
 
-    let background = tokio::spawn(run_in_background(node.clone()));
     let (stop_trigger, stop_signal) = shutdown::channel();
-    let mut server = tokio::spawn(api::serve(listener, security, node.clone(), stop_signal));
+    let routes = api::open_routes(&node, stop_signal.clone())
+        .await
+        .map_err(NodeError::Serve)?;
+    let background = tokio::spawn(run_in_background(node.clone()));
+    let mut server = match port {
+        Some((listener, security)) => tokio::spawn(api::serve(listener, security, node.clone(), routes, stop_signal)),
+        None => {
+            // Only the in-process channel may hold the node, until it is closed.
+            drop(routes);
+            tokio::spawn(stop_signal.wait().map(Ok))
+        }
+    };
     let (server_result, failure) = tokio::select! {
         result = &mut server => (Some(result), None),
         () = shutdown.wait() => (None, None),

@@ -72,7 +72,7 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
     let _telemetry = args.telemetry.init("omma-shard")?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()]).await?;
+    let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()], args.telemetry.metrics_names).await?;
 
     let listener = tokio::net::TcpListener::bind(&args.shard.listen)
         .await
@@ -83,7 +83,7 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
         probes,
         ..args.shard.config()
     };
-    omma_shard::run(listener, config, shutdown).await?;
+    omma_shard::run(Some(listener), config, shutdown).await?;
     Ok(())
 }
 
@@ -91,6 +91,6 @@ async fn run_encoder(args: EncoderCommand) -> Result<(), Box<dyn std::error::Err
     let _telemetry = args.telemetry.init("omma-encoder")?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
-    let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()]).await?;
+    let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()], args.telemetry.metrics_names).await?;
     Ok(omma_shard::run_encoder_node(args.node, probes, shutdown).await?)
 }

@@ -104,7 +104,8 @@ fn open_or_create_ca(folder: &Path) -> Result<CertificateAuthority, CliError> {
 
 /// Writes a temporary file and renames it to `path`, so that a server watching `path` never reads a partial file.
 fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
-    let temp_path = path.with_extension("new");
+    // Each file has its own temporary name. A leftover of a certificate would pass its public mode on to a key.
+    let temp_path = path.with_added_extension("new");
     let write = || -> std::io::Result<()> {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true);
@@ -155,7 +156,7 @@ mod tests {
                 key,
                 ca: path("ca.pem"),
             };
-            peer_dialer(Some(&files), PlaintextPolicy::Loopback, &[]).unwrap();
+            peer_dialer(Some(&files), PlaintextPolicy::Loopback, &[], None).unwrap();
             peer_port_security(Some(&files), PlaintextPolicy::Loopback, ([0, 0, 0, 0], 1).into()).unwrap();
         }
 

@@ -21,10 +21,7 @@ fn run_offline(home: &Path, command_line: &str) -> (Option<i32>, String) {
 }
 
 fn serve(home: &Path, model: &str) -> (Option<i32>, String) {
-    run_offline(
-        home,
-        &format!("serve --listen 127.0.0.1:0 --shard-listen 127.0.0.1:0 --http off --model {model}"),
-    )
+    run_offline(home, &format!("serve --listen 127.0.0.1:0 --http off --model {model}"))
 }
 
 #[test]

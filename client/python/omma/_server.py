@@ -94,7 +94,7 @@ class Server:
         # Held while the process starts or stops.
         self._lock = threading.Lock()
         try:
-            folder.mkdir(parents=True, exist_ok=True)
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
             advice = "choose another folder"
             raise server_start_error(f"cannot create the folder {folder}: {error.strerror}", advice) from None
@@ -151,7 +151,7 @@ class Server:
         while True:
             if not reuse_address:
                 # One port each for gRPC, HTTP and the shard node.
-                self._ports = free_ports(3)
+                self._ports = free_ports(2)
             if self._start_process():
                 return
 
@@ -174,14 +174,17 @@ class Server:
     def _start_process(self) -> bool:
         """Starts the process and waits. Returns True once it is ready, or False if it exits first."""
         self._is_ready = False
-        grpc, http, shard = (f"127.0.0.1:{port}" for port in self._ports)
-        flags = ["--data", str(self._folder), "--listen", grpc, "--http", http, "--shard-listen", shard]
+        grpc, http = (f"127.0.0.1:{port}" for port in self._ports)
+        flags = ["--data", str(self._folder), "--listen", grpc, "--http", http]
         binary = find_binary()
 
         try:
             if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG_BYTES:
                 self._log_file.unlink()
             with self._log_file.open("ab") as log:
+                # The log can contain image IDs. Some file systems have no modes.
+                with contextlib.suppress(OSError):
+                    self._log_file.chmod(0o600)
                 self._log_offset = log.tell()
                 self._process = start_process(
                     [binary, "serve", *flags, "--log", "warn", "--exit-on-stdin-eof", *self._arguments],

@@ -229,9 +229,9 @@ def test_cancelled_ingest_stops_reading(db: omma.Client) -> None:
 @pytest.fixture
 def start_server(tmp_path: Path) -> Iterator[Callable[[], tuple[str, subprocess.Popen[bytes]]]]:
     """Returns a function that starts a server, always with the same address and data."""
-    client, shard = _server.free_ports(2)
+    [client] = _server.free_ports(1)
     command = [find_binary(), "serve", "--data", str(tmp_path), "--listen", f"127.0.0.1:{client}", "--http", "off"]
-    command += ["--shard-listen", f"127.0.0.1:{shard}", "--log", "error", "--exit-on-stdin-eof"]
+    command += ["--log", "error", "--exit-on-stdin-eof"]
     processes: list[subprocess.Popen[bytes]] = []
 
     def start() -> tuple[str, subprocess.Popen[bytes]]:

@@ -12,11 +12,11 @@ export async function listen(server: Server): Promise<string> {
 
 /** Runs `omma serve` until `stop` is called, or this process ends. */
 export async function serve(...flags: string[]) {
-  const portReservations = [createServer(), createServer(), createServer()];
-  const [http, grpc, shard] = await Promise.all(portReservations.map(listen));
+  const portReservations = [createServer(), createServer()];
+  const [http, grpc] = await Promise.all(portReservations.map(listen));
   const data = await mkdtemp(`${tmpdir()}/omma-`);
   for (const reservation of portReservations) reservation.close();
-  const ports = [`--http=${http}`, `--listen=${grpc}`, `--shard-listen=${shard}`];
+  const ports = [`--http=${http}`, `--listen=${grpc}`];
   const args = ["serve", `--data=${data}`, "--log=error", "--exit-on-stdin-eof", ...ports, ...flags];
   const child = spawn(process.env.OMMA_BINARY ?? "../../target/debug/omma", args, { stdio: ["pipe", "pipe", "inherit"] });
   const exited = once(child, "exit");

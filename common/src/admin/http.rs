@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,8 +18,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::Probes;
-use crate::metrics::{self, Scrape};
+use super::{MetricsNames, Probes};
+use crate::metrics::{self, Scrape, Selection};
 
 /// Maximum number of open connections.
 const MAX_CONNECTIONS: usize = 16;
@@ -42,12 +43,12 @@ struct OpenConnection {
 /// sent a request, or else the oldest of all, so that idle connections cannot block health probes.
 ///
 /// `probes` has one entry for each server that runs in this process.
-pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
+pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>, names: MetricsNames) {
     let probes = Arc::new(probes);
     let mut connections = VecDeque::<OpenConnection>::new();
     loop {
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
+        let (stream, client) = match listener.accept().await {
+            Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "the admin port cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
@@ -66,7 +67,8 @@ pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
         }
 
         let has_request = Arc::new(AtomicBool::new(false));
-        let connection = serve_connection(stream, probes.clone(), has_request.clone());
+        let selection = select_metrics(names, &probes, client.ip());
+        let connection = serve_connection(stream, probes.clone(), selection, has_request.clone());
         let task = tokio::spawn(async move {
             // A client that is too slow loses its connection.
             let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
@@ -78,11 +80,24 @@ pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, probes: Arc<Vec<Probes>>, has_request: Arc<AtomicBool>) {
+fn select_metrics(names: MetricsNames, probes: &[Probes], client: IpAddr) -> Selection {
+    if names == MetricsNames::Everyone || probes.iter().all(|server| server.is_open_to(client)) {
+        Selection::All
+    } else {
+        Selection::WithoutNames
+    }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    probes: Arc<Vec<Probes>>,
+    selection: Selection,
+    has_request: Arc<AtomicBool>,
+) {
     let service = service_fn(move |request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
         let probes = probes.clone();
-        async move { Ok::<_, Infallible>(respond(request.method(), request.uri().path(), &probes).await) }
+        async move { Ok::<_, Infallible>(respond(request.method(), request.uri().path(), &probes, selection).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -94,7 +109,12 @@ async fn serve_connection(stream: TcpStream, probes: Arc<Vec<Probes>>, has_reque
     let _ = connection.await;
 }
 
-async fn respond(method: &Method, path: &str, probes: &Arc<Vec<Probes>>) -> Response<Full<Bytes>> {
+async fn respond(
+    method: &Method,
+    path: &str,
+    probes: &Arc<Vec<Probes>>,
+    selection: Selection,
+) -> Response<Full<Bytes>> {
     if method != Method::GET && method != Method::HEAD {
         return text_response(StatusCode::METHOD_NOT_ALLOWED, "only GET\n".to_owned());
     }
@@ -109,7 +129,7 @@ async fn respond(method: &Method, path: &str, probes: &Arc<Vec<Probes>>) -> Resp
                 }
                 let help = "Always 1; the label has the version.";
                 scrape.gauge("omma_build_info", help, &[("version", env!("CARGO_PKG_VERSION"))], 1.0);
-                metrics::render(scrape)
+                metrics::render(scrape, selection)
             });
             match rendered.await {
                 Ok(body) => build_response(StatusCode::OK, metrics::TEXT_FORMAT, body),
@@ -186,7 +206,10 @@ mod tests {
     async fn probes_and_metrics_are_served() {
         let probes = Probes::default();
         probes.set_startup_step("reading 3 of 5");
-        let admin = Admin::serve("127.0.0.1:0", vec![probes]).await.unwrap().unwrap();
+        let admin = Admin::serve("127.0.0.1:0", vec![probes], MetricsNames::Auto)
+            .await
+            .unwrap()
+            .unwrap();
         for (path, status, body) in [
             ("/livez", "200 OK", "ok"),
             ("/startupz", "503 Service Unavailable", "reading 3 of 5"),
@@ -205,9 +228,35 @@ mod tests {
         assert!(response.starts_with("HTTP/1.1 405"), "{response}");
     }
 
+    #[test]
+    fn names_go_only_to_clients_that_need_no_credentials_for_the_data() {
+        use crate::tls::PlaintextPolicy::{Anywhere, Loopback};
+
+        let open = |plaintext| {
+            let probes = Probes::default();
+            probes.mark_open(plaintext);
+            probes
+        };
+        let local = IpAddr::from([127, 0, 0, 1]);
+        let remote = IpAddr::from([192, 0, 2, 1]);
+        for (servers, client, expected) in [
+            (vec![open(Loopback)], local, Selection::All),
+            (vec![open(Loopback)], remote, Selection::WithoutNames),
+            (vec![open(Anywhere)], remote, Selection::All),
+            (vec![Probes::default()], local, Selection::WithoutNames),
+            (vec![open(Anywhere), Probes::default()], local, Selection::WithoutNames),
+        ] {
+            assert_eq!(select_metrics(MetricsNames::Auto, &servers, client), expected);
+            assert_eq!(select_metrics(MetricsNames::Everyone, &servers, client), Selection::All);
+        }
+    }
+
     #[tokio::test]
     async fn an_oversized_request_is_rejected() {
-        let admin = Admin::serve("127.0.0.1:0", vec![]).await.unwrap().unwrap();
+        let admin = Admin::serve("127.0.0.1:0", vec![], MetricsNames::Auto)
+            .await
+            .unwrap()
+            .unwrap();
         let response = send(
             &admin,
             &format!("GET /livez HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(20_000)),
@@ -218,7 +267,10 @@ mod tests {
 
     #[tokio::test]
     async fn idle_connections_do_not_block_probes() {
-        let admin = Admin::serve("127.0.0.1:0", vec![]).await.unwrap().unwrap();
+        let admin = Admin::serve("127.0.0.1:0", vec![], MetricsNames::Auto)
+            .await
+            .unwrap()
+            .unwrap();
         let mut idle = Vec::new();
         for _ in 0..10 * MAX_CONNECTIONS {
             idle.push(TcpStream::connect(admin.address()).await.unwrap());
@@ -230,8 +282,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_admin_port_can_be_disabled() {
-        assert!(Admin::serve("off", vec![]).await.unwrap().is_none());
-        let error = Admin::serve("127.0.0.1:x", vec![]).await.unwrap_err();
+        assert!(Admin::serve("off", vec![], MetricsNames::Auto).await.unwrap().is_none());
+        let error = Admin::serve("127.0.0.1:x", vec![], MetricsNames::Auto)
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("--admin-listen"), "{error}");
     }
 }

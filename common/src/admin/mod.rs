@@ -1,4 +1,5 @@
-//! The admin port: metrics and probes over plain HTTP, for monitoring. It serves no user data.
+//! The admin port: metrics and probes over plain HTTP, for monitoring. It has no authentication, so it names
+//! collections and tenants only to the readers that [`MetricsNames`] allows.
 //!
 //! | path | 200 when |
 //! |---|---|
@@ -21,6 +22,16 @@ pub use probes::{HealthSource, Probes};
 /// The value of `--admin-listen` that disables the admin port.
 pub const OFF: &str = "off";
 
+/// Who gets the metrics that name collections and tenants.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum MetricsNames {
+    /// Only those who may also read this server's data without credentials.
+    #[default]
+    Auto,
+    /// Everyone who can reach the admin port.
+    Everyone,
+}
+
 /// The admin port cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {0} for metrics and probes: {1}; choose another --admin-listen, or off")]
@@ -40,7 +51,7 @@ impl Admin {
     ///
     /// # Errors
     /// Fails if the address cannot be bound.
-    pub async fn serve(listen: &str, probes: Vec<Probes>) -> Result<Option<Self>, AdminError> {
+    pub async fn serve(listen: &str, probes: Vec<Probes>, names: MetricsNames) -> Result<Option<Self>, AdminError> {
         crate::metrics::record_start_time();
         crate::tls::register_reload_metrics();
         if matches!(listen, OFF | "") {
@@ -53,7 +64,7 @@ impl Admin {
         tracing::info!(%address, "admin port: /metrics, /startupz, /livez, /readyz, /buildz");
 
         let mut tasks = JoinSet::new();
-        tasks.spawn(http::serve(listener, probes));
+        tasks.spawn(http::serve(listener, probes, names));
         tasks.spawn(http::watch_event_loop());
         Ok(Some(Self { address, _tasks: tasks }))
     }

@@ -1,11 +1,13 @@
 //! Health and metrics of a server, for the admin port.
 
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::RwLock;
 
 use crate::metrics::Scrape;
+use crate::tls::PlaintextPolicy;
 
 /// A running server that reports its health.
 pub trait HealthSource: Send + Sync {
@@ -29,6 +31,8 @@ struct Inner {
     source: RwLock<Option<Weak<dyn HealthSource>>>,
     has_started: AtomicBool,
     is_stopping: AtomicBool,
+    /// Where plaintext may come from. Only set if the server requires no credentials.
+    open_to: OnceLock<PlaintextPolicy>,
 }
 
 impl std::fmt::Debug for Probes {
@@ -49,6 +53,16 @@ impl Probes {
     /// Delegates health reporting to `source`. Only a weak reference is kept.
     pub fn set_health_source(&self, source: &Arc<dyn HealthSource>) {
         *self.0.source.write() = Some(Arc::downgrade(source));
+    }
+
+    /// Records that the server requires no credentials. `plaintext` says where it accepts unencrypted requests from.
+    pub fn mark_open(&self, plaintext: PlaintextPolicy) {
+        self.0.open_to.get_or_init(|| plaintext);
+    }
+
+    /// Returns whether the server would serve its data to `client` without credentials or encryption.
+    pub(super) fn is_open_to(&self, client: IpAddr) -> bool {
+        self.0.open_to.get().is_some_and(|plaintext| plaintext.allows(client))
     }
 
     /// Marks the server as shutting down, which fails the readiness probe.

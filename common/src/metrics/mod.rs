@@ -13,6 +13,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 pub(crate) use process::record_start_time;
@@ -260,12 +261,29 @@ macro_rules! metrics {
     };
 }
 
+/// The labels whose values are names that users have chosen.
+const NAME_LABELS: [&str; 2] = ["collection", "tenant"];
+
+/// Which metrics a reader gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Selection {
+    All,
+    /// Only the metrics that name no collection and no tenant.
+    WithoutNames,
+}
+
+fn has_names(family: &MetricFamily) -> bool {
+    let mut labels = family.get_metric().iter().flat_map(|metric| metric.get_label());
+    labels.any(|label| NAME_LABELS.contains(&label.name()))
+}
+
 /// Renders the registered metrics, the process metrics and `scrape` in Prometheus's text format.
-pub(crate) fn render(mut scrape: Scrape) -> String {
+pub(crate) fn render(mut scrape: Scrape, selection: Selection) -> String {
     process::scrape(&mut scrape);
     let mut families = REGISTRY.gather();
     families.retain(|family| !family.get_metric().is_empty());
     families.extend(scrape.into_families());
+    families.retain(|family| selection == Selection::All || !has_names(family));
     prometheus::TextEncoder::new()
         .encode_to_string(&families)
         .unwrap_or_else(|error| {
@@ -291,7 +309,7 @@ mod tests {
         scrape.gauge("omma_test_now", "Now.", &[("group", "2")], 1.5);
         scrape.gauge("omma_test_now", "Now.", &[("group", "3")], 2.0);
 
-        let text = render(scrape);
+        let text = render(scrape, Selection::All);
         for line in [
             "omma_test_things_total{kind=\"a\"} 3",
             "omma_test_seconds_bucket{le=\"0.0025\"} 0",

@@ -8,6 +8,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::log_limit::{LogLimit, LogPermit};
+
+/// Rate limit for log lines about connections that the limit has closed.
+static EVICTION_LOG: LogLimit = LogLimit::new();
+
 /// The client network and the request activity of one connection.
 #[derive(Debug)]
 pub(super) struct ConnectionActivity {
@@ -92,6 +97,14 @@ impl ConnectionTable {
 
         if count > self.max_connections {
             self.evict_one();
+            if let Some(LogPermit { skipped }) = EVICTION_LOG.try_acquire() {
+                let limit = self.max_connections;
+                tracing::warn!(
+                    limit,
+                    skipped,
+                    "closed a connection, because a port has reached --max-connections"
+                );
+            }
         }
         activity
     }

@@ -7,8 +7,8 @@ const SECONDS_PER_YEAR: u64 = 365 * 24 * 60 * 60;
 /// Limits of a server's connections, and the flags that set them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 pub struct ConnectionLimits {
-    /// Maximum number of open connections. Above it, the least used connection of the client with the most connections
-    /// is closed.
+    /// Maximum number of open connections on each port. Above it, the least used connection of the client with the most
+    /// connections is closed.
     #[arg(long, value_name = "CONNECTIONS", default_value_t = 4096)]
     pub max_connections: usize,
     /// Timeout for the TLS handshake, in seconds.

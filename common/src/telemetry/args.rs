@@ -15,6 +15,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use super::TRACER_NAME;
 use super::library_log_limit::should_log;
+use crate::admin::MetricsNames;
 
 /// The default log filter. It keeps Omma's own events, and silences libraries whose output is only useful for
 /// debugging.
@@ -23,7 +24,7 @@ pub const DEFAULT_FILTER: &str = "info,openraft=error,ort=warn,opentelemetry=war
 /// Environment variable that OpenTelemetry defines for the endpoint.
 const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
-/// Flags for logs and traces.
+/// Flags for logs, traces and metrics.
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
     /// What to log, such as info or omma_shard=debug.
@@ -39,6 +40,9 @@ pub struct TelemetryArgs {
     /// sampling decision.
     #[arg(long, env = "OMMA_TRACE_SAMPLE", value_name = "SHARE", default_value_t = 0.1, value_parser = parse_fraction)]
     pub trace_sample: f64,
+    /// Who gets the metrics that name collections and tenants. The admin port has no authentication.
+    #[arg(long, env = "OMMA_METRICS_NAMES", value_name = "WHO", value_enum, default_value_t)]
+    pub metrics_names: MetricsNames,
 }
 
 fn parse_fraction(text: &str) -> Result<f64, String> {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use super::{Dialer, PeerTls, PlaintextPolicy, PublicTls, SecurityError};
+use crate::rpc::InProcessChannel;
 use crate::serve::Security;
 
 /// Flags for TLS on the public ports.
@@ -125,7 +126,8 @@ pub fn peer_port_security(
     }
 }
 
-/// Creates a dialer for shard nodes. Without TLS, it first checks the node `addresses` that are known at startup.
+/// Creates a dialer for shard nodes, one of which may run `in_process`. Without TLS, it first checks the node
+/// `addresses` that are known at startup.
 ///
 /// # Errors
 /// Fails if the files are invalid, or if plaintext would go to other machines without `--insecure-plaintext`.
@@ -133,12 +135,15 @@ pub fn peer_dialer(
     files: Option<&PeerTls>,
     plaintext: PlaintextPolicy,
     addresses: &[String],
+    in_process: Option<InProcessChannel>,
 ) -> Result<Dialer, SecurityError> {
-    let Some(files) = files else {
-        for address in addresses {
-            plaintext.check("the shard node", address, PEER_FLAGS)?;
-        }
-        return Ok(Dialer::plain(plaintext));
-    };
-    Dialer::peer(files)
+    if let Some(files) = files {
+        return Ok(Dialer::peer(files)?.with_in_process(in_process));
+    }
+
+    let dialer = Dialer::plain(plaintext).with_in_process(in_process);
+    for address in addresses.iter().filter(|address| dialer.in_process(address).is_none()) {
+        plaintext.check("the shard node", address, PEER_FLAGS)?;
+    }
+    Ok(dialer)
 }

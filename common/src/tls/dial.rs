@@ -20,6 +20,8 @@ use super::plaintext::PlaintextPolicy;
 use super::reloadable::Reloadable;
 use super::{SecurityError, alpn};
 use crate::generation::Generation;
+#[cfg(feature = "server")]
+use crate::rpc::InProcessChannel;
 
 /// An address that cannot be used for a connection.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +66,8 @@ impl From<DialError> for std::io::Error {
 pub struct Dialer {
     mode: DialMode,
     generation: Generation,
+    #[cfg(feature = "server")]
+    in_process: Option<InProcessChannel>,
 }
 
 #[derive(Debug, Clone)]
@@ -84,7 +88,21 @@ impl Dialer {
         Self {
             mode,
             generation: Generation::default(),
+            #[cfg(feature = "server")]
+            in_process: None,
         }
+    }
+
+    /// Makes connections to a shard node in this process bypass the network.
+    #[cfg(feature = "server")]
+    pub fn with_in_process(self, in_process: Option<InProcessChannel>) -> Self {
+        Self { in_process, ..self }
+    }
+
+    /// Returns the channel to the shard node at `address`, if that node runs in this process.
+    #[cfg(feature = "server")]
+    pub fn in_process(&self, address: &str) -> Option<&InProcessChannel> {
+        self.in_process.as_ref().filter(|channel| channel.serves(address))
     }
 
     /// Returns the cluster generation that requests to shard nodes must carry. Clones of the dialer share it.
@@ -161,6 +179,11 @@ impl Dialer {
     }
 
     async fn connect(self, uri: Uri) -> std::io::Result<TokioIo<MaybeTlsStream>> {
+        #[cfg(feature = "server")]
+        if let Some(channel) = uri.authority().and_then(|address| self.in_process(address.as_str())) {
+            return Ok(TokioIo::new(Box::new(channel.connect()?)));
+        }
+
         let missing_host = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the address has no host");
         let host = uri
             .host()

@@ -137,6 +137,13 @@ impl Caller {
             .map_or(0, |bytes| u64::from_le_bytes(*bytes))
     }
 
+    /// Returns the identity that owns the collections that this caller deletes, or `None` if authentication is
+    /// disabled. It includes the tenant, because one backend may use the same token subject for all its customers.
+    pub(crate) fn identity(&self) -> Option<String> {
+        let tenant = self.tenant.as_deref().unwrap_or_default();
+        self.name.as_ref().map(|name| format!("{tenant}/{name}"))
+    }
+
     /// Whether the caller's roles apply to the whole cluster.
     pub(crate) fn has_all_collections(&self) -> bool {
         self.collections == AllowedCollections::All

@@ -4,8 +4,6 @@
 //! The cluster map is a snapshot of the cluster metadata: the nodes, the Raft groups and the collections. Polls also
 //! return the score calibration of each model, which converts its raw similarity scores to relevances from 0 to 1.
 
-mod lineage;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,9 +25,9 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
-use self::lineage::preferred_id;
 use super::leaders::Leaders;
 use super::map::ClusterMap;
+use super::recoveries::{Recoveries, preferred_id};
 use super::{Collection, send_to_leader};
 use crate::node_client::{NodeClient, NodePool};
 
@@ -55,6 +53,7 @@ pub(crate) struct ClusterCache {
     seeds: Vec<String>,
     /// The value of `--cluster-id`.
     pinned_id: Option<String>,
+    recoveries: Recoveries,
     pub(crate) nodes: NodePool,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
@@ -71,6 +70,7 @@ impl ClusterCache {
         Self {
             seeds,
             pinned_id: None,
+            recoveries: Recoveries::default(),
             nodes,
             map: watch::Sender::default(),
             leaders: watch::Sender::default(),
@@ -86,18 +86,35 @@ impl ClusterCache {
         Self { pinned_id, ..self }
     }
 
-    fn matches_pinned_id(&self, cluster_id: &str) -> bool {
-        self.pinned_id
-            .as_ref()
-            .is_none_or(|pinned_id| descends_from(cluster_id, pinned_id))
+    /// Makes the cache ignore the nodes that `recoveries` left behind, and add new recoveries to them.
+    pub(crate) fn with_recoveries(self, recoveries: Recoveries) -> Self {
+        Self { recoveries, ..self }
     }
 
-    /// Mentions `--cluster-id` in a message about missing shard nodes, because that flag may be the cause.
-    fn add_pinned_id_hint(&self, message: String) -> String {
-        match &self.pinned_id {
-            Some(id) => format!("{message} (nodes that do not match --cluster-id {id} are ignored)"),
-            None => message,
+    fn may_use(&self, cluster_id: &str) -> bool {
+        let matches_pin = self.pinned_id.as_ref().is_none_or(|id| descends_from(cluster_id, id));
+        matches_pin && !self.recoveries.excludes(cluster_id)
+    }
+
+    /// Says in a message about missing shard nodes which nodes are ignored, because that may be the cause.
+    fn add_ignored_nodes_hint(&self, message: String) -> String {
+        match (&self.pinned_id, self.recoveries.path_in_use()) {
+            (Some(id), _) => format!("{message} (nodes that do not match --cluster-id {id} are ignored)"),
+            (None, Some(path)) => format!(
+                "{message} (nodes that were lost in the recoveries that the coordinator lists in {} are ignored)",
+                path.display()
+            ),
+            (None, None) => message,
         }
+    }
+
+    /// Returns clients for the nodes in `map`, and for the seeds, through which a node that has moved can be reached
+    /// before it has registered its new address.
+    pub(crate) fn nodes_and_seeds(&self, map: &ClusterMap) -> Vec<Arc<NodeClient>> {
+        let registered = map.nodes.values().map(|node| &node.address);
+        let addresses: BTreeSet<&String> = registered.chain(&self.seeds).collect();
+        let clients = addresses.into_iter().map(|address| self.nodes.get(address));
+        clients.flatten().collect()
     }
 
     /// Refreshes the cache periodically. Never returns.
@@ -127,7 +144,7 @@ impl ClusterCache {
     /// Returns why requests cannot be routed, or `None` if the map is known and any shard node is reachable.
     pub(crate) fn disconnected_reason(&self) -> Option<String> {
         disconnected_reason(self.map.borrow().is_some(), self.time_since_last_contact())
-            .map(|reason| self.add_pinned_id_hint(reason))
+            .map(|reason| self.add_ignored_nodes_hint(reason))
     }
 
     /// Returns the cached map, without fetching one.
@@ -197,7 +214,7 @@ impl ClusterCache {
                 "none of the shard nodes {} has sent a cluster map yet",
                 self.seeds.join(", ")
             );
-            ApiError::new(Reason::ClusterForming, self.add_pinned_id_hint(message))
+            ApiError::new(Reason::ClusterForming, self.add_ignored_nodes_hint(message))
         })
     }
 
@@ -248,6 +265,9 @@ impl ClusterCache {
     pub(crate) async fn refresh(&self) {
         let run = async {
             self.poll_all().await;
+            if let Some(map) = self.cached_map() {
+                self.recoveries.record(&map.cluster_id).await;
+            }
             Ok::<_, Infallible>(())
         };
         let Ok(()) = self.refreshes.run(run).await;
@@ -309,7 +329,7 @@ impl ClusterCache {
         addresses.retain(|address| !self.seeds.contains(address));
         responses.extend(self.fetch_maps(addresses).await);
 
-        responses.retain(|response| cluster_id_of(response).is_some_and(|id| self.matches_pinned_id(id)));
+        responses.retain(|response| cluster_id_of(response).is_some_and(|id| self.may_use(id)));
         let chosen_id = preferred_id(responses.iter().filter_map(cluster_id_of).collect()).map(str::to_owned);
         responses.retain(|response| cluster_id_of(response) == chosen_id.as_deref());
         for response in responses {
@@ -424,7 +444,7 @@ impl ClusterCache {
         let Some(metadata) = &response.metadata else {
             return true;
         };
-        if !self.matches_pinned_id(&metadata.cluster_id) {
+        if !self.may_use(&metadata.cluster_id) {
             return false;
         }
         let Some(cached_map) = self

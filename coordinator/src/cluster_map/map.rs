@@ -31,7 +31,7 @@ pub(crate) struct ClusterMap {
     pub(crate) groups: BTreeMap<GroupId, Group>,
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
     /// The collections that can be undeleted, ordered by UID.
-    pub(crate) deleted_collections: Vec<DeletedCollection>,
+    pub(crate) deleted_collections: Vec<RetainedCollection>,
     /// Maps each alias to a collection name. Aliases and collections share one namespace.
     pub(crate) aliases: BTreeMap<String, String>,
     /// The vector space (the ID and dimension of the embeddings) of the model that the shard nodes were started with.
@@ -57,6 +57,14 @@ pub(crate) struct ClusterMap {
     /// The shard group that owns each slot.
     slot_owners: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
+}
+
+/// A deleted collection that can be undeleted.
+#[derive(Debug, Clone)]
+pub(crate) struct RetainedCollection {
+    pub(crate) description: DeletedCollection,
+    /// The identity of the credentials that deleted it, or an empty string if that is unknown.
+    pub(crate) deleted_by: String,
 }
 
 impl ClusterMap {
@@ -173,7 +181,7 @@ impl ClusterMap {
             deleted_collections: metadata
                 .deleted_collections
                 .into_iter()
-                .filter_map(to_deleted_collection)
+                .filter_map(to_retained_collection)
                 .collect(),
             models: metadata.models,
             jobs: metadata.jobs,
@@ -302,14 +310,14 @@ impl ClusterMap {
     }
 }
 
-/// Returns the public description of a deleted collection, or `None` if it is being purged.
-fn to_deleted_collection(deleted: DeletedCollectionEntry) -> Option<DeletedCollection> {
+/// Converts the entry of a deleted collection. Returns `None` if it is being purged.
+fn to_retained_collection(deleted: DeletedCollectionEntry) -> Option<RetainedCollection> {
     if deleted.purging {
         return None;
     }
     let collection = deleted.entry?.collection?;
     let deletion = deleted.deletion?;
-    Some(DeletedCollection {
+    let description = DeletedCollection {
         name: collection.name,
         uid: collection.uid,
         tenant: collection.tenant,
@@ -317,6 +325,10 @@ fn to_deleted_collection(deleted: DeletedCollectionEntry) -> Option<DeletedColle
         purge_time: deletion.purge_time,
         image_count: deletion.image_count,
         memory_bytes: deletion.memory_bytes,
+    };
+    Some(RetainedCollection {
+        description,
+        deleted_by: deletion.deleted_by,
     })
 }
 
@@ -483,6 +495,6 @@ mod tests {
             Some("a")
         );
         assert!(map.collection("b").is_none() && map.collection("y").is_none());
-        assert!(matches!(&map.deleted_collections[..], [deleted] if deleted.name == "b"));
+        assert!(matches!(&map.deleted_collections[..], [deleted] if deleted.description.name == "b"));
     }
 }

@@ -68,6 +68,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     }
     .layer(service);
     let web_ui_config = WebUiConfig {
+        hides_image_hosts: false,
         endpoint: String::new(),
         cluster_map: watch::channel(None).1,
     };

@@ -43,17 +43,24 @@ pub(crate) struct WebUiConfig {
     pub(crate) endpoint: String,
     /// The current cluster metadata. It has each collection's `image_url`, the URL template for its original images.
     pub(crate) cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    /// Whether the hosts in those templates are confidential. Browsers request the page without credentials.
+    pub(crate) hides_image_hosts: bool,
 }
 
 impl WebUiConfig {
     /// Returns the HTML page. Its content security policy allows external images and videos only from the hosts in
-    /// the collections' `image_url` templates.
+    /// the collections' `image_url` templates, or from all hosts with their schemes if the hosts are confidential.
     pub(super) fn index_page(&self) -> Response<Body> {
         let map = self.cluster_map.borrow().clone();
+        let to_source = if self.hides_image_hosts {
+            scheme_source
+        } else {
+            policy_source
+        };
         let image_sources: BTreeSet<String> = map
             .iter()
             .flat_map(|map| map.collections.values())
-            .filter_map(|collection| policy_source(&collection.entry.image_url))
+            .filter_map(|collection| to_source(&collection.entry.image_url))
             .collect();
         let mut policy = BASE_POLICY.to_owned();
         if !image_sources.is_empty() {
@@ -86,6 +93,12 @@ fn policy_source(template: &str) -> Option<String> {
     let is_safe = host.chars().all(|c| c.is_ascii_alphanumeric() || "*-._:[]".contains(c));
     let port = url.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
     is_safe.then(|| format!("{scheme}://{host}{port}"))
+}
+
+/// Returns the scheme of a URL template as a source expression of a content security policy, such as `https:`.
+fn scheme_source(template: &str) -> Option<String> {
+    let origin = policy_source(template)?;
+    Some(origin.split_once("//")?.0.to_owned())
 }
 
 /// Returns the response to a request that was rejected for its `Host` or `Origin`.
@@ -127,6 +140,8 @@ mod tests {
         ] {
             assert_eq!(policy_source(template).as_deref(), allowed, "{template}");
         }
+        assert_eq!(scheme_source("https://images.example/{id}").as_deref(), Some("https:"));
+        assert_eq!(scheme_source(""), None);
     }
 
     #[tokio::test]
@@ -134,6 +149,7 @@ mod tests {
         let config = WebUiConfig {
             endpoint: "http://127.0.0.1:7".to_owned(),
             cluster_map: watch::channel(None).1,
+            hides_image_hosts: false,
         };
         let page = config.index_page();
         assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], BASE_POLICY);

@@ -38,6 +38,15 @@ impl Cluster {
         self.shard(node)?.process.signal("CONT")
     }
 
+    /// Deletes what a killed coordinator remembers, as if it moved to another machine.
+    pub fn wipe_coordinator(&self, i: usize) -> Result<()> {
+        let folder = self.paths.run.join(self.coordinator_process(i)?.name());
+        if folder.exists() {
+            std::fs::remove_dir_all(folder)?;
+        }
+        Ok(())
+    }
+
     /// Deletes the data of a killed node.
     pub fn wipe(&self, node: usize) -> Result<()> {
         let shard = self.shard(node)?;

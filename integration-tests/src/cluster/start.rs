@@ -126,7 +126,9 @@ impl Cluster {
             );
             let name = Party::Coordinator(i).to_string();
             let log = logs.join(format!("{name}.log"));
-            let process = Process::new(name, binary("omma-coordinator")?, arguments, log, &run);
+            let state_folder = run.join(&name).display().to_string();
+            let process = Process::new(name, binary("omma-coordinator")?, arguments, log, &run)
+                .environment(&[("XDG_STATE_HOME".to_owned(), state_folder)]);
             coordinators.push(Coordinator {
                 process,
                 address,
@@ -165,6 +167,25 @@ impl Cluster {
         shard.process.start()?;
         self.shards.push(shard);
         Ok(node)
+    }
+
+    /// Kills all processes, and starts the `nodes` with their data at new addresses. The other nodes stay down. All
+    /// processes get the new addresses in `--peers` or `--shard-nodes`.
+    pub fn restart_at_new_addresses(&mut self, nodes: &[usize]) -> Result<()> {
+        for process in self.processes() {
+            process.kill();
+        }
+
+        let new_addresses = addresses(nodes.len())?;
+        self.paths.peers = new_addresses.join(",");
+        for (&node, address) in nodes.iter().zip(&new_addresses) {
+            self.shards[node] = shard(&self.options, &self.paths, self.network.as_mut(), node, address)?;
+            self.shards[node].process.start()?;
+        }
+        for coordinator in &self.coordinators {
+            coordinator.process.start_with(&["--shard-nodes", &self.paths.peers])?;
+        }
+        Ok(())
     }
 
     /// Starts encoder node `i`, which runs until it is dropped. `gpu` is the value of `OMMA_SIMULATED_GPU`, or empty

@@ -195,6 +195,31 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn node_with_a_damaged_id_rejoins() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::named("damaged_id")).await?;
+    let client = cluster.client()?;
+    client.create(COLLECTION, Some(2)).await?;
+    client
+        .store(COLLECTION, vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
+        .await?;
+    cluster.wait_converged(TIMEOUT).await?;
+
+    let old_node_id = running_node_id(&cluster, 2).await?;
+    cluster.kill(2)?;
+    let path = cluster.data_folder(2)?.join("node.json");
+    let contents = std::fs::read_to_string(&path)?;
+    std::fs::write(
+        &path,
+        contents.replace(&old_node_id.to_string(), &(old_node_id ^ 1).to_string()),
+    )?;
+
+    restart_until_rebuilt(&cluster, 2, old_node_id).await?;
+    ensure!(cluster.shard_process(2)?.log()?.contains("node.json"));
+    ensure!(image_count(&cluster.wait_converged(TIMEOUT).await?) == 1);
+    Ok(())
+}
+
 /// A damaged vote is noticed when the logs are opened. A damaged entry is noticed when the metadata replica starts,
 /// which is the first replica to start.
 #[tokio::test(flavor = "multi_thread")]

@@ -345,6 +345,7 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
     };
     let options = options
         .secured()
+        .flags(&["--metrics-names=everyone"])
         .shard_flags(FLAGS)
         // Nothing listens on this port, which triggers `omma_oidc_issuer_unavailable`.
         .coordinator_flags(&["--jwt-issuer=http://127.0.0.1:1", "--jwt-audience=omma"])

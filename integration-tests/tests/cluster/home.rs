@@ -48,7 +48,6 @@ impl Home {
             "serve".to_owned(),
             format!("--data={}", folder.join("data").display()),
             format!("--listen={address}"),
-            format!("--shard-listen=127.0.0.1:{}", free_port()?),
             format!("--onnxruntime={}", onnxruntime().await?.display()),
         ];
         if !flags.iter().any(|flag| flag.starts_with("--http=")) {

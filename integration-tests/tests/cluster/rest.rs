@@ -37,7 +37,6 @@ async fn images_can_be_stored_and_searched_over_http() -> Result<()> {
     let arguments = [
         ("--data", run_folder.join("data").display().to_string()),
         ("--listen", format!("127.0.0.1:{grpc_port}")),
-        ("--shard-listen", format!("127.0.0.1:{}", free_port()?)),
         ("--http", format!("127.0.0.1:{port}")),
         ("--onnxruntime", onnxruntime().await?.display().to_string()),
     ];

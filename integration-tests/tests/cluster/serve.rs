@@ -114,7 +114,6 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         ensure!(outcome == Err(Code::InvalidArgument), "{collection}: {outcome:?}");
     }
 
-    // The shard node briefly connects to itself to register its address. A coordinator's connection would stay open.
     until("only the client is connected", async || {
         ensure!(connections(public_port)? > 0, "the table of connections cannot be read");
         ensure!(

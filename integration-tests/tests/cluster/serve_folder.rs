@@ -30,7 +30,6 @@ const FALLBACK: &str = "Searches use the built-in model";
 struct Machine {
     folder: PathBuf,
     grpc_address: String,
-    shard_address: String,
     http_address: String,
     environment: Vec<(String, String)>,
     _watchdog: Watchdog,
@@ -42,7 +41,6 @@ impl Machine {
         std::fs::create_dir_all(folder.join("pictures"))?;
         let mut machine = Self {
             grpc_address: format!("127.0.0.1:{}", free_port()?),
-            shard_address: format!("127.0.0.1:{}", free_port()?),
             http_address: format!("127.0.0.1:{}", free_port()?),
             environment: Vec::new(),
             _watchdog: Watchdog::start(&folder)?,
@@ -83,7 +81,6 @@ impl Machine {
             "serve".to_owned(),
             self.folder.join("pictures").display().to_string(),
             format!("--listen={}", self.grpc_address),
-            format!("--shard-listen={}", self.shard_address),
             format!("--http={}", self.http_address),
             format!("--onnxruntime={}", onnxruntime().await?.display()),
         ];

@@ -244,6 +244,7 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
         log_json: false,
         otlp_endpoint: Some(collector.endpoint().to_owned()),
         trace_sample: 1.0,
+        metrics_names: Default::default(),
     };
 
     let telemetry = flags.init(CLIENT)?;

@@ -9,7 +9,6 @@ use std::collections::HashSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::generation::GENERATION_HEADER;
-use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::metadata_service_server::MetadataService;
@@ -18,15 +17,16 @@ use omma_proto::internal::v1::{
     JoinResponse, Metadata, MetadataCommand, MetadataRejection, ProposeMetadataRequest, ProposeMetadataResponse,
     PutNode,
 };
+use omma_proto::v1::NodeState;
 use tonic::{Request, Response};
 
 use super::errors::{self, cluster_forming};
 use super::shard_api::{ApiResult, RpcResult};
-use crate::cluster::peers;
+use crate::cluster::{Cluster, peers};
 use crate::features;
 use crate::group::Barrier;
 use crate::metadata::deletion::uid_of;
-use crate::metadata::saved_responses;
+use crate::metadata::{feature_level, saved_responses};
 use crate::node::Node;
 
 #[tonic::async_trait]
@@ -85,8 +85,14 @@ impl MetadataService for Node {
             client,
             dry_run,
         } = request.into_inner();
-        let command = command.ok_or_else(|| errors::missing_field("command"))?;
+        let mut command = command.ok_or_else(|| errors::missing_field("command"))?;
         check_command(&command)?;
+        // Replicas of the first release would drop this field, and so differ from the others.
+        if let Some(Command::DeleteCollection(deletion)) = &mut command.command
+            && !feature_level::is_upgraded(&self.cluster.metadata.current())
+        {
+            deletion.deleted_by.clear();
+        }
 
         // Coordinators send quotas with the commands of clients. The cluster's own commands have no quotas.
         let outcome = match quotas {
@@ -110,7 +116,7 @@ impl MetadataService for Node {
         let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;
         let node = request.node.ok_or_else(|| errors::missing_field("node"))?;
-        check_address(&self.cluster.dialer, &metadata, &node).await?;
+        check_address(&self.cluster, &metadata, &node).await?;
 
         // The placement controller later adds the new node to the metadata group as a learner.
         let command = MetadataCommand {
@@ -171,17 +177,32 @@ fn check_command(command: &MetadataCommand) -> ApiResult<()> {
 }
 
 /// A new node at a known address replaces the node that was registered there. Before that happens, this checks that the
-/// new node is really the one listening at the address.
-async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node) -> ApiResult<()> {
-    if !metadata
-        .nodes
-        .iter()
-        .any(|member| member.address == node.address && member.node_id != node.node_id)
-    {
+/// new node is really the one listening at the address, and that the old one has not merely moved.
+async fn check_address(cluster: &Cluster, metadata: &Metadata, node: &proto::Node) -> ApiResult<()> {
+    let is_displaced = |member: &&proto::Node| member.address == node.address && member.node_id != node.node_id;
+    let displaced: Vec<_> = metadata.nodes.iter().filter(is_displaced).collect();
+    if displaced.is_empty() {
         return Ok(());
     }
 
-    let (reason, message) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
+    for member in displaced.iter().filter(|member| member.state() != NodeState::Replaced) {
+        if let Some(new_address) = cluster
+            .addresses
+            .get(member.node_id)
+            .filter(|address| *address != node.address)
+            && let Ok(peer) = peers::discover(&cluster.dialer, &new_address, DiscoverRequest {}).await
+            && peer.node_id == member.node_id
+        {
+            let message = format!(
+                "{} is still registered for node {}, which has moved to {new_address}: if two nodes have swapped \
+                 addresses, give one of them an unused address first",
+                node.address, member.node_id
+            );
+            return Err(ApiError::new(Reason::AddressInUse, message));
+        }
+    }
+
+    let (reason, message) = match peers::discover(&cluster.dialer, &node.address, DiscoverRequest {}).await {
         Ok(peer) if peer.node_id == node.node_id => return Ok(()),
         Ok(peer) => {
             let actual_id = peer.node_id;

@@ -82,28 +82,16 @@ const MAX_PENDING_RESETS: usize = 4096;
 /// limit.
 const MAX_CONCURRENT_STREAMS: u32 = 1 << 16;
 
-/// Serves the gRPC API of `node` until the shutdown begins and all requests in flight have finished.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    security: Security,
-    node: Arc<Node>,
-    shutdown: Shutdown,
-) -> Result<(), BoxError> {
+/// Traces begin at the coordinators, never here.
+const TRACE_POLICY: TracePolicy = TracePolicy::OnlyWithParent;
+
+/// Builds the gRPC services of `node`, and opens them to callers in this process.
+pub(crate) async fn open_routes(node: &Arc<Node>, shutdown: Shutdown) -> Result<Routes, BoxError> {
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_serving::<ShardServiceServer<ShardApi>>().await;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
         .build_v1()?;
-
-    let check_certificates = !matches!(security, Security::Plain);
-    let cluster = node.cluster.clone();
-    let authorization = layer_fn(move |routes: Routes| {
-        let cluster = cluster.clone();
-        service_fn(move |request| {
-            access::authorize_and_serve(routes.clone(), cluster.clone(), request, check_certificates)
-        })
-    });
-    let connections = node.config.flags.connections;
 
     macro_rules! with_message_limits {
         ($service:expr) => {
@@ -113,7 +101,7 @@ pub(crate) async fn serve(
         };
     }
     // The offload service hands inference work to encoder nodes, which run models but store no data.
-    let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown.clone()));
+    let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown));
     let routes = Routes::new(health_service)
         .add_service(offload.max_decoding_message_size(MAX_ENCODER_MESSAGE_BYTES))
         .add_service(reflection)
@@ -128,12 +116,30 @@ pub(crate) async fn serve(
         ))))
         .prepare();
 
-    // Traces begin at the coordinators, never here.
-    let rpc_layer = RpcLayer::new(TracePolicy::OnlyWithParent);
-    // A coordinator in the same process (`omma serve`) calls the services directly, without a network connection.
+    // With `omma serve`, the coordinator and the node itself call the services without a network connection.
     if let Some(in_process) = &node.config.in_process {
-        in_process.open(rpc_layer.layer(routes.clone()));
+        in_process.open(RpcLayer::new(TRACE_POLICY).layer(routes.clone()));
     }
+    Ok(routes)
+}
+
+/// Serves `routes` on a port until the shutdown begins and all requests in flight have finished.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    security: Security,
+    node: Arc<Node>,
+    routes: Routes,
+    shutdown: Shutdown,
+) -> Result<(), BoxError> {
+    let check_certificates = !matches!(security, Security::Plain);
+    let cluster = node.cluster.clone();
+    let authorization = layer_fn(move |routes: Routes| {
+        let cluster = cluster.clone();
+        service_fn(move |request| {
+            access::authorize_and_serve(routes.clone(), cluster.clone(), request, check_certificates)
+        })
+    });
+    let connections = node.config.flags.connections;
 
     let mut server = Server::builder()
         // The default flow control windows are too small for image files.
@@ -144,7 +150,7 @@ pub(crate) async fn serve(
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
         .max_connection_age(connections.max_age())
         .layer(MapResponseLayer::new(hold_memory_until_sent))
-        .layer(rpc_layer)
+        .layer(RpcLayer::new(TRACE_POLICY))
         .layer(authorization);
     let incoming = listen(listener, security, connections);
     server

@@ -96,7 +96,9 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         };
     }
 
-    if let Some(fence) = fence_to_join(&discovered_nodes)? {
+    if let Some(fence) = fence_to_join(&discovered_nodes)?
+        && fence.generation != cluster.fence.current().generation
+    {
         cluster.fence.raise(fence).await.map_err(|error| error.message)?;
     }
 

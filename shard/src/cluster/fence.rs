@@ -6,6 +6,8 @@
 //!
 //! If the lost nodes are recovered too, the cluster's history forks, and a later generation proves nothing. The cluster
 //! ID therefore lists the recoveries so far, and a node only yields to a recovery that continues its own history.
+//!
+//! The polls also find peers at new addresses. Registering an address takes a quorum, which may depend on those peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -19,7 +21,8 @@ use futures::stream::FuturesUnordered;
 use omma_common::error::{ApiError, Reason};
 use omma_common::generation::{Generation, descends_from, generation_of};
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::{DiscoverRequest, DiscoverResponse, Fence};
+use omma_proto::internal::v1::{DiscoverRequest, DiscoverResponse, Fence, Metadata};
+use omma_proto::v1::NodeState;
 use parking_lot::Mutex;
 
 use super::{Cluster, peers};
@@ -60,7 +63,9 @@ impl FenceStore {
         };
         let fence = fence.map_err(|error| {
             let path = path.display();
-            NodeError::DataFolder(format!("cannot read {path} ({error}): copy it from another node"))
+            NodeError::DataFolder(format!(
+                "cannot read {path} ({error}): delete it, and repeat `omma cluster recover` if that has not finished"
+            ))
         })?;
 
         generation.set(fence.generation);
@@ -73,6 +78,27 @@ impl FenceStore {
 
     pub(crate) fn current(&self) -> Fence {
         self.current.lock().clone()
+    }
+
+    /// Enters the generation of `metadata` if this node has lost the file that says so.
+    ///
+    /// # Errors
+    /// Fails if the write fails.
+    pub(crate) async fn restore_from(self: &Arc<Self>, metadata: &Metadata) -> Result<(), NodeError> {
+        let generation = generation_of(&metadata.cluster_id);
+        if generation <= self.current().generation {
+            return Ok(());
+        }
+
+        // A fence only excludes nodes of earlier generations, so it is harmless to list those that joined later.
+        let members = metadata.nodes.iter().filter(|node| node.state() != NodeState::Replaced);
+        let fence = Fence {
+            generation,
+            survivor_ids: members.map(|node| node.node_id).collect(),
+        };
+        self.raise(fence)
+            .await
+            .map_err(|error| NodeError::DataFolder(error.message))
     }
 
     /// Durably enters the generation of `fence`.
@@ -235,13 +261,17 @@ pub(crate) async fn wait_until_fenced(cluster: &Cluster) -> NodeError {
 }
 
 async fn is_fenced_by(cluster: &Cluster, address: &str) -> bool {
-    let cluster_id = cluster.metadata.current().cluster_id.clone();
+    let metadata = cluster.metadata.current();
+    let cluster_id = metadata.cluster_id.clone();
     if cluster_id.is_empty() {
         return false;
     }
     let Ok(peer) = peers::discover(&cluster.dialer, address, DiscoverRequest {}).await else {
         return false;
     };
+    if metadata.nodes.iter().any(|node| node.node_id == peer.node_id) {
+        cluster.addresses.set(peer.node_id, peer.address);
+    }
 
     let local = Position {
         cluster_id,
@@ -278,6 +308,39 @@ mod tests {
         let reopened = FenceStore::open(dir.path().into(), generation.clone()).unwrap();
         assert_eq!(reopened.current(), fence(5, 1));
         assert_eq!(generation.get(), 5);
+    }
+
+    #[tokio::test]
+    async fn a_damaged_generation_file_is_named_and_a_missing_one_restored() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || FenceStore::open(dir.path().into(), Generation::default()).map(Arc::new);
+        open().unwrap().raise(fence(5, 1)).await.unwrap();
+
+        let path = dir.path().join(GENERATION_FILE);
+        let intact = std::fs::read(&path).unwrap();
+        for position in 0..intact.len() {
+            let mut flipped = intact.clone();
+            flipped[position] ^= 1;
+            for damaged in [&flipped[..], &intact[..position]] {
+                std::fs::write(&path, damaged).unwrap();
+                let error = open().err().unwrap().to_string();
+                assert!(error.contains(&path.display().to_string()), "{error}");
+            }
+        }
+
+        std::fs::remove_file(&path).unwrap();
+        let node = |node_id, state: NodeState| omma_proto::internal::v1::Node {
+            node_id,
+            state: state.into(),
+            ..Default::default()
+        };
+        let metadata = Metadata {
+            cluster_id: "c.5".into(),
+            nodes: vec![node(1, NodeState::Active), node(2, NodeState::Replaced)],
+            ..Default::default()
+        };
+        open().unwrap().restore_from(&metadata).await.unwrap();
+        assert_eq!(open().unwrap().current(), fence(5, 1));
     }
 
     #[test]

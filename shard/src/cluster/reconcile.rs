@@ -4,6 +4,7 @@
 //! The cluster map is the part of the replicated [`Metadata`] that lists the nodes that should host each Raft group.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
@@ -36,11 +37,18 @@ pub(crate) async fn run(cluster: &Cluster) {
     let mut changes = cluster.metadata.watch();
     // When this node first saw that each group is assigned to it. `FALLBACK_INIT_DELAY` counts from that time.
     let mut first_seen_times: HashMap<GroupId, Instant> = HashMap::new();
+    let mut previous_metadata = Arc::<Metadata>::default();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        for peer in &metadata.nodes {
+        // An unchanged entry must not overwrite a new address that its node has been unable to register.
+        for peer in metadata
+            .nodes
+            .iter()
+            .filter(|peer| !previous_metadata.nodes.contains(peer))
+        {
             cluster.addresses.set(peer.node_id, peer.address.clone());
         }
+        previous_metadata = metadata.clone();
         cluster.config.images.recall_targets.update_from_metadata(&metadata);
         discard_damaged_replicas(cluster, &metadata).await;
 
@@ -125,7 +133,7 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
     }
 
     let recoverable_groups =
-        replica_safety::groups_led_elsewhere(&cluster.dialer, &metadata.nodes, cluster.node_id).await;
+        replica_safety::groups_led_elsewhere(&cluster.dialer, &metadata.nodes, Some(cluster.node_id)).await;
     for (group, damage) in damaged_groups {
         // A replica that has lost its Raft vote could vote twice in one term if it were rebuilt.
         if !recoverable_groups.contains(&group) || damage.vote_lost {

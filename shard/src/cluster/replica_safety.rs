@@ -14,10 +14,14 @@ use crate::metadata::is_placed_on;
 
 /// Returns the groups that have a confirmed leader on another node. A leader's log contains every acknowledged write,
 /// so this node's replica of such a group can safely be discarded.
-pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_id: NodeId) -> BTreeSet<GroupId> {
+pub(super) async fn groups_led_elsewhere(
+    dialer: &Dialer,
+    nodes: &[Node],
+    local_id: Option<NodeId>,
+) -> BTreeSet<GroupId> {
     let other_nodes = nodes
         .iter()
-        .filter(|node| node.node_id != local_id && node.state() != NodeState::Replaced);
+        .filter(|node| Some(node.node_id) != local_id && node.state() != NodeState::Replaced);
     let reports = join_all(other_nodes.map(|peer| fetch_report(dialer, peer)))
         .await
         .into_iter()
@@ -30,10 +34,11 @@ pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_
 }
 
 /// Fails if discarding all of this node's data could lose acknowledged writes. `addresses` lists other nodes.
+/// `local_id` is `None` if the node has lost its ID.
 pub(crate) async fn check_safe_to_discard(
     dialer: &Dialer,
     addresses: &[String],
-    local_id: NodeId,
+    local_id: Option<NodeId>,
 ) -> Result<(), String> {
     let fetch_metadata = async |address, linearizable| {
         let response = peers::get_metadata(
@@ -60,7 +65,7 @@ pub(crate) async fn check_safe_to_discard(
                 metadata
                     .nodes
                     .into_iter()
-                    .filter(|node| node.node_id != local_id)
+                    .filter(|node| Some(node.node_id) != local_id)
                     .map(|node| node.address),
             );
             break;
@@ -85,16 +90,16 @@ pub(crate) async fn check_safe_to_discard(
     Err(last_error)
 }
 
-/// Checks that the metadata group, and every group that is assigned to this node, has a leader on another node.
+/// Checks that the metadata group, and every group that may be assigned to this node, has a leader on another node.
 fn check_leaders(
     metadata: &Metadata,
-    local_id: NodeId,
+    local_id: Option<NodeId>,
     groups_led_elsewhere: &BTreeSet<GroupId>,
 ) -> Result<(), String> {
     let local_groups = metadata
         .groups
         .iter()
-        .filter(|group| is_placed_on(group, local_id))
+        .filter(|group| local_id.is_none_or(|id| is_placed_on(group, id)))
         .map(|group| group.group_id);
     match std::iter::once(METADATA_GROUP)
         .chain(local_groups)
@@ -122,17 +127,19 @@ mod tests {
             groups: vec![group(1, &[7, 8]), group(2, &[8])],
             ..Metadata::default()
         };
-        assert_eq!(check_leaders(&metadata, 7, &[METADATA_GROUP, 1].into()), Ok(()));
+        assert_eq!(check_leaders(&metadata, Some(7), &[METADATA_GROUP, 1].into()), Ok(()));
         assert!(
-            check_leaders(&metadata, 7, &[METADATA_GROUP, 2].into())
+            check_leaders(&metadata, Some(7), &[METADATA_GROUP, 2].into())
                 .unwrap_err()
                 .contains("group 1")
         );
         assert!(
-            check_leaders(&metadata, 7, &[1, 2].into())
+            check_leaders(&metadata, Some(7), &[1, 2].into())
                 .unwrap_err()
                 .contains("metadata")
         );
-        assert!(check_leaders(&metadata, 8, &[METADATA_GROUP, 1].into()).is_err());
+        for local_id in [Some(8), None] {
+            assert!(check_leaders(&metadata, local_id, &[METADATA_GROUP, 1].into()).is_err());
+        }
     }
 }

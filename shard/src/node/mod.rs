@@ -71,7 +71,7 @@ impl Node {
         let identity = blocking(move || NodeIdentity::open(&data_dir)).await?;
         let data_dir = config.flags.data_dir.clone();
         let generation = dialer.generation().clone();
-        let fence = blocking(move || FenceStore::open(data_dir, generation)).await?;
+        let fence = Arc::new(blocking(move || FenceStore::open(data_dir, generation)).await?);
 
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
         let encoder = async {
@@ -82,6 +82,7 @@ impl Node {
         let open_stores = stores::open(&config, &addresses, &dialer, identity);
         let ((identity, stores, metadata_replica, checkpoint_preloader), encoder) =
             tokio::try_join!(open_stores, encoder)?;
+        fence.restore_from(&stores.metadata.current()).await?;
 
         let folder = config.flags.data_dir.join("models");
         let disk_space = config.disk_space.clone();
@@ -90,7 +91,7 @@ impl Node {
             files: Arc::new(blocking(move || ModelFiles::open(&folder, disk_space)).await),
             metadata: stores.metadata.watch(),
             dialer: dialer.clone(),
-            node_id: identity.node_id,
+            node_id: stores.node_id,
             address: config.advertise.clone(),
             memory_limit_mib: config.flags.memory_limit_mib,
             node_memory: config.images.memory.clone(),
@@ -111,14 +112,14 @@ impl Node {
         ));
         let cluster = Arc::new(Cluster {
             config: config.clone(),
-            node_id: identity.node_id,
+            node_id: stores.node_id,
             metadata: stores.metadata,
             replicas: replicas.clone(),
             encoder: encoder.clone(),
             addresses,
             dialer,
             connections: Connections::default(),
-            fence: Arc::new(fence),
+            fence,
             join_error: Mutex::default(),
         });
         let admission = Arc::new(Admission::new(cluster.clone(), accounts));

@@ -21,7 +21,8 @@ const DAMAGE_MARKER: &str = "damaged.json";
 /// The entries of the data folder to quarantine. `node.json`, which holds the node ID, is moved last, so that after a
 /// crash the next start still knows which node the data belongs to.
 const DATA_ENTRIES: [&str; 3] = ["raft", "state", "node.json"];
-/// The name of a quarantine folder is this prefix, followed by the old node ID in hexadecimal.
+/// The name of a quarantine folder is this prefix, followed by the old node ID in hexadecimal, or by a random number if
+/// that ID is lost.
 const QUARANTINE_PREFIX: &str = "damaged-";
 /// How long to wait for the other nodes to start and to elect leaders.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,7 +58,7 @@ pub(super) async fn reset_node(
     identity: NodeIdentity,
     reason: String,
 ) -> Result<NodeIdentity, NodeError> {
-    let old_id = identity.node_id;
+    let old_id = identity.stored_id.intact();
     tracing::error!(
         node_id = old_id,
         reason,
@@ -90,7 +91,7 @@ pub(super) async fn reset_node(
     .await?;
     tracing::error!(
         before = old_id,
-        node_id = identity.node_id,
+        node_id = identity.stored_id.intact(),
         damaged = %quarantine_dir.display(),
         "the node joins again under a new ID and is rebuilt; the next erasure removes the damaged data"
     );
@@ -99,7 +100,8 @@ pub(super) async fn reset_node(
 
 /// Moves the data to a new quarantine folder, and returns its path. Removes earlier quarantine folders.
 fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeError> {
-    let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{:x}", identity.node_id));
+    let suffix = identity.stored_id.intact().unwrap_or_else(rand::random);
+    let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{suffix:x}"));
     remove_quarantine_folders(data_dir, Some(&quarantine_dir))?;
 
     std::fs::create_dir_all(&quarantine_dir).map_err(io_error(&quarantine_dir))?;
@@ -136,22 +138,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut identity = NodeIdentity::open(dir.path()).unwrap();
         for round in 0..2 {
-            let old_id = identity.node_id;
-            std::fs::create_dir(dir.path().join("raft")).unwrap();
+            let old_id = identity.stored_id.intact();
             std::fs::write(dir.path().join("raft/log"), [round]).unwrap();
             write_damage_marker(dir.path(), "a flipped byte").unwrap();
             assert_eq!(read_damage_marker(dir.path()).as_deref(), Some("a flipped byte"));
 
             let quarantine_dir = quarantine(dir.path(), &identity).unwrap();
             identity = identity.renew(dir.path()).unwrap();
-            assert_ne!(identity.node_id, old_id);
-            assert!(read_damage_marker(dir.path()).is_none() && !dir.path().join("raft").exists());
+            assert_ne!(identity.stored_id.intact(), old_id);
+            assert!(read_damage_marker(dir.path()).is_none() && !dir.path().join("raft/log").exists());
             assert_eq!(std::fs::read(quarantine_dir.join("raft/log")).unwrap(), [round]);
         }
 
         let folders = std::fs::read_dir(dir.path())
             .unwrap()
-            .filter(|entry| entry.as_ref().unwrap().path().is_dir());
+            .map(|entry| entry.unwrap().file_name())
+            .filter(|name| name.to_string_lossy().starts_with(QUARANTINE_PREFIX));
         assert_eq!(folders.count(), 1, "only the newest is kept");
         assert!(
             NodeIdentity::open(dir.path())

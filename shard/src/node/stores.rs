@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::admin::HealthSource;
-use omma_common::ids::METADATA_GROUP;
+use omma_common::ids::{METADATA_GROUP, NodeId};
 use omma_common::tls::Dialer;
 
-use super::identity::NodeIdentity;
+use super::identity::{NodeIdentity, StoredId, check_log_exists};
 use super::{failure, rejoin};
 use crate::cluster::reconcile::max_concurrent_starts;
 use crate::config::ShardConfig;
@@ -25,6 +25,7 @@ use crate::store::Store;
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Stores {
+    pub(super) node_id: NodeId,
     pub(super) storage: Storage,
     pub(super) metadata: MetadataStateMachine,
 }
@@ -58,16 +59,19 @@ pub(super) async fn open(
         &config.images,
         max_concurrent_starts(),
     );
-    let open = |node_id| {
+    let open = |stored_id: StoredId| {
         let config = config.clone();
         let addresses = addresses.clone();
         let dialer = dialer.clone();
         blocking(move || -> Result<Stores, NodeError> {
             let data_dir = &config.flags.data_dir;
+            check_log_exists(data_dir)?;
             config.probes.set_startup_step("opening the state store");
             let store = Store::open(&data_dir.join("state"), config.cache_bytes)?;
             let metadata = MetadataStateMachine::open(store.clone())?;
             let inventory = Arc::new(Inventory::open(&store)?);
+            let is_alone = config.peers.iter().all(|peer| *peer == config.advertise);
+            let node_id = stored_id.confirm(data_dir, &metadata.current(), is_alone)?;
 
             config.probes.set_startup_step("opening the Raft log");
             let raft_groups = RaftHost::open(
@@ -82,6 +86,7 @@ pub(super) async fn open(
             // The caller loads the model concurrently. With the stores open, startup is now waiting for the model.
             config.probes.set_startup_step("loading the encoder's model");
             Ok(Stores {
+                node_id,
                 storage: Storage {
                     raft_groups,
                     store,
@@ -92,18 +97,18 @@ pub(super) async fn open(
         })
     };
 
-    let stores = match open(identity.node_id).await {
+    let stores = match open(identity.stored_id.clone()).await {
         Err(error) => match error.damage_reason() {
             Some(reason) => {
                 checkpoint_preloader.discard().await;
                 identity = rejoin::reset_node(config, dialer, identity, reason).await?;
-                open(identity.node_id).await?
+                open(identity.stored_id.clone()).await?
             }
             None => return Err(error),
         },
         Ok(stores) => stores,
     };
-    addresses.set(identity.node_id, config.advertise.clone());
+    addresses.set(stores.node_id, config.advertise.clone());
 
     // Starting the replica reads its log for the first time, and may find damage that opening the store did not.
     match stores

@@ -94,7 +94,12 @@ pub fn run_encoder_node(
 }
 
 async fn run_until_shutdown(args: EncoderNodeArgs, probes: Probes, shutdown: Shutdown) -> Result<(), NodeError> {
-    let dialer = peer_dialer(args.peer_tls.files().as_ref(), args.peer_tls.plaintext(), &args.peers)?;
+    let dialer = peer_dialer(
+        args.peer_tls.files().as_ref(),
+        args.peer_tls.plaintext(),
+        &args.peers,
+        None,
+    )?;
     let (folder, _lock) = lock_data_folder(&args)?;
     omma_encoder::init_metrics();
 
@@ -187,7 +192,7 @@ fn lock_data_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError
         return Err(folder_error("it has the data of a shard node".into()));
     }
 
-    let lock = std::fs::create_dir_all(&folder)
+    let lock = crate::data_folder::make_private(&folder)
         .and_then(|()| File::open(&folder))
         .map_err(|error| folder_error(error.to_string()))?;
     if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {

@@ -110,7 +110,7 @@ fn conclusion(report: &RecoverClusterResponse) -> String {
             "The cluster is recovered, and its ID is now {id}.\n\
              Acknowledged writes that only the lost nodes had are missing: send recent writes again.\n\
              Take a backup, and replace the lost nodes with empty ones. `omma status` shows when the cluster is healthy.\n\
-             So that no coordinator ever uses the lost nodes, add this flag to all of them (Helm: coordinator.clusterId):\n\
+             Running coordinators will not use the lost nodes. Give all others this flag (Helm: coordinator.clusterId):\n\
              \n    --cluster-id {id}",
             id = report.cluster_id
         ),

@@ -14,10 +14,13 @@ use super::folder::FolderArgs;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
 use crate::originals::{OriginalsFolders, parse_folder, parse_originals_folder};
-use crate::processes::{coordinator_flags, optional_flags, shard_flags};
+use crate::output::print_note;
+use crate::processes::{coordinator_flags, optional_flags, parse_coordinator_flags, parse_shard_flags, shard_flags};
 
 /// The default log filter with a FOLDER, where routine log lines would bury the progress messages.
 const QUIET_LOG_FILTER: &str = "warn,openraft=error";
+/// The address in the cluster map of a shard node that has no port.
+const IN_PROCESS_ADDRESS: &str = "in-process";
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
@@ -49,9 +52,9 @@ pub(crate) struct ServeArgs {
     /// alias.
     #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_originals_folder)]
     originals: Vec<(String, PathBuf)>,
-    /// Address of the embedded shard node.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
-    pub(super) shard_listen: String,
+    /// Open a port for encoder nodes at this address. With authentication, it also needs --peer-tls-cert.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) shard_listen: Option<String>,
     /// Number of shard groups. Only used at the first start.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     groups: u32,
@@ -102,30 +105,43 @@ impl ServeArgs {
         telemetry
     }
 
-    /// Returns the addresses of the cluster's shard nodes, of which there is only one.
-    pub(super) fn node_addresses(&self) -> &[String] {
-        std::slice::from_ref(&self.shard_listen)
+    /// Returns whether clients need an API key or a token. `--coordinator-flag` can also require them.
+    pub(super) fn requires_credentials(&self) -> bool {
+        self.coordinator_args().access.requires_credentials()
     }
 
-    pub(super) fn coordinator_flags(&self) -> Vec<OsString> {
-        let mut flags = coordinator_flags(&self.listen, self.node_addresses(), &self.telemetry().log);
+    /// Drops `--shard-listen` if that port would serve the data without the credentials that clients need.
+    pub(super) fn close_unprotected_shard_port(&mut self, data_folder: &Path) {
+        let has_peer_tls = self.shard_args(data_folder).peer_tls.files().is_some();
+        if self.shard_listen.is_some() && self.requires_credentials() && !has_peer_tls {
+            self.shard_listen = None;
+            print_note("omma: --shard-listen stays closed, because it needs --peer-tls-cert if authentication is on");
+        }
+    }
+
+    fn node_address(&self) -> String {
+        self.shard_listen.as_deref().unwrap_or(IN_PROCESS_ADDRESS).to_owned()
+    }
+
+    pub(super) fn coordinator_args(&self) -> omma_coordinator::Args {
+        let mut flags = coordinator_flags(&self.listen, &[self.node_address()], &self.telemetry().log);
         flags.extend(self.security.coordinator_flags());
         flags.extend(to_long_flags(&self.coordinator_flag));
-        flags
+        parse_coordinator_flags(flags)
     }
 
-    pub(super) fn shard_flags(&self, data_folder: &Path) -> Vec<OsString> {
+    pub(super) fn shard_args(&self, data_folder: &Path) -> omma_shard::ShardArgs {
         let mut flags = shard_flags(
             data_folder,
-            &self.shard_listen,
-            self.node_addresses(),
+            &self.node_address(),
+            &[self.node_address()],
             self.groups,
             &self.encoder,
             &self.telemetry().log,
         );
         flags.extend(self.security.shard_flags());
         flags.extend(to_long_flags(&self.shard_flag));
-        flags
+        parse_shard_flags(flags)
     }
 }
 
@@ -142,16 +158,12 @@ pub(super) struct SecurityArgs {
     #[command(flatten)]
     pub(super) public_tls: PublicTlsArgs,
     #[command(flatten)]
-    pub(super) peer_tls: PeerTlsArgs,
+    peer_tls: PeerTlsArgs,
     #[command(flatten)]
     access: AccessArgs,
 }
 
 impl SecurityArgs {
-    pub(super) fn requires_credentials(&self) -> bool {
-        self.access.api_keys.is_some() || self.access.jwt_issuer.is_some()
-    }
-
     fn shard_flags(&self) -> Vec<OsString> {
         let peer = &self.peer_tls;
         let files = [
@@ -182,6 +194,9 @@ impl SecurityArgs {
             ("--jwt-audience", &access.jwt_audience),
             ("--jwt-claim-mapping", &access.jwt_claim_mapping),
         ]));
+        if access.insecure_anonymous {
+            flags.push("--insecure-anonymous".into());
+        }
         flags
     }
 }

@@ -81,7 +81,7 @@ impl ServedFolder {
         };
         check_collection_name(&args.folder_args.target.collection)
             .map_err(|problem| CliError::Usage(format!("the collection's name {problem}")))?;
-        if args.security.requires_credentials() && context.global.api_key.is_none() {
+        if args.requires_credentials() && context.global.api_key.is_none() {
             return Err(CliError::Usage(
                 "to index FOLDER with authentication, set OMMA_API_KEY to a key with the roles read, write and admin"
                     .into(),

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 pub(crate) use args::ServeArgs;
 use folder::ServedFolder;
+use futures::future::OptionFuture;
 use omma_common::admin::{self, Admin, Probes};
 use omma_common::rpc::InProcessChannel;
 use omma_common::shutdown::{self, Shutdown};
@@ -51,6 +52,7 @@ impl EncoderArgs {
 pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), CliError> {
     let data_folder = args.data_folder()?;
     std::fs::create_dir_all(&data_folder).map_err(CliError::write_error(&data_folder))?;
+    args.close_unprotected_shard_port(&data_folder);
     let activities = Activities::default();
     let originals = Arc::new(args.originals_folders());
     let served_folder = ServedFolder::from_args(context, &args, &data_folder, &activities, &originals)?;
@@ -59,7 +61,7 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
     telemetry.log_json |= context.global.json;
     let _telemetry = init_telemetry("omma", &telemetry)?;
     let probes = [Probes::default(), Probes::default()];
-    let _admin = Admin::serve(&args.admin_listen, probes.to_vec()).await?;
+    let _admin = Admin::serve(&args.admin_listen, probes.to_vec(), telemetry.metrics_names).await?;
 
     args.encoder = tokio::select! {
         encoder = args.encoder.clone().fetch_missing() => encoder?,
@@ -72,6 +74,7 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
         format!("{}://{address}", args.security.public_tls.scheme())
     });
 
+    let channel = InProcessChannel::new(args.shard_listen.as_deref());
     let (request_stop, stop) = shutdown::channel();
     let handle_signals = async {
         tokio::select! {
@@ -84,7 +87,7 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
     };
     let serve_until_stopped = async {
         tokio::select! {
-            result = wait_until_ready(&args, &probes) => result?,
+            () = wait_until_ready(channel.clone(), &probes) => {}
             () = stop.clone().wait() => return Ok(()),
         }
         // Ignore a failure to print, because the servers should keep running even if standard output is closed.
@@ -103,16 +106,31 @@ pub(crate) async fn run(context: &Context, mut args: ServeArgs) -> Result<(), Cl
             () = handle_signals => Ok(()),
         }
     };
+    let endpoints = Endpoints {
+        channel: channel.clone(),
+        shard: OptionFuture::from(args.shard_listen.as_deref().map(bind))
+            .await
+            .transpose()?,
+        http,
+    };
     run_servers(
         &args,
         &data_folder,
         probes.clone(),
         activities,
         originals,
-        http,
+        endpoints,
         foreground,
     )
     .await
+}
+
+/// The ways to reach the servers, besides the coordinator's gRPC port.
+struct Endpoints {
+    /// The connection to the shard node within this process.
+    channel: InProcessChannel,
+    shard: Option<TcpListener>,
+    http: Option<TcpListener>,
 }
 
 /// Runs the coordinator and the shard node until `foreground` completes, or one of the servers exits.
@@ -124,25 +142,25 @@ async fn run_servers(
     [shard_probes, coordinator_probes]: [Probes; 2],
     activities: Activities,
     originals: Arc<OriginalsFolders>,
-    http: Option<TcpListener>,
+    endpoints: Endpoints,
     foreground: impl Future<Output = Result<(), CliError>>,
 ) -> Result<(), CliError> {
     let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
     let (stop_shard, shard_shutdown) = shutdown::channel();
-    let channel = InProcessChannel::new(&args.shard_listen);
     let shard = run_shard(
-        args.shard_flags(data_folder),
+        args.shard_args(data_folder),
+        endpoints.shard,
         shard_probes,
-        Some(channel.clone()),
+        Some(endpoints.channel.clone()),
         shard_shutdown,
     );
     let coordinator = run_coordinator(
-        args.coordinator_flags(),
+        args.coordinator_args(),
         coordinator_probes,
-        Some(channel),
+        Some(endpoints.channel),
         Some(originals),
         activities,
-        http,
+        endpoints.http,
         coordinator_shutdown.clone(),
     );
     let foreground = async {

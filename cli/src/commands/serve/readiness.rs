@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::deadline::Deadline;
-use omma_common::tls::args::peer_dialer;
+use omma_common::rpc::InProcessChannel;
 use omma_proto::internal::v1::GetMetadataRequest;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use tokio::time::Instant;
 
-use super::ServeArgs;
-use crate::exit::CliError;
 use crate::output::print_note;
 
 /// A warning is printed if the server is not ready after this time.
@@ -23,18 +21,12 @@ const NO_LEADER: u64 = 0;
 
 /// Waits until the cluster is ready. Polls the shard node instead of the coordinator, because the coordinator
 /// may require an API key.
-pub(super) async fn wait_until_ready(args: &ServeArgs, probes: &[Probes]) -> Result<(), CliError> {
+pub(super) async fn wait_until_ready(channel: InProcessChannel, probes: &[Probes]) {
     let start = Instant::now();
     let mut has_warned = false;
     let not_ready_reason = || probes.iter().find_map(Probes::not_ready_reason);
 
-    let tls = &args.security.peer_tls;
-    let dialer = peer_dialer(tls.files().as_ref(), tls.plaintext(), args.node_addresses())
-        .map_err(|error| CliError::Usage(error.to_string()))?;
-    let endpoint = dialer
-        .endpoint(&args.shard_listen)
-        .map_err(|error| CliError::Usage(error.to_string()))?;
-    let mut node = MetadataServiceClient::new(endpoint.connect_with_connector_lazy(dialer));
+    let mut node = MetadataServiceClient::new(channel);
     loop {
         let request = Deadline::after(READINESS_REQUEST_TIMEOUT).wrap_request(GetMetadataRequest::default());
         // Wait until the metadata group and at least one shard group exist, and all have a leader.
@@ -44,7 +36,7 @@ pub(super) async fn wait_until_ready(args: &ServeArgs, probes: &[Probes]) -> Res
             && leaders.iter().all(|group| group.leader_node_id != NO_LEADER)
             && not_ready_reason().is_none()
         {
-            return Ok(());
+            return;
         }
         if !has_warned && start.elapsed() > SLOW_START_THRESHOLD {
             has_warned = true;

@@ -3,7 +3,6 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::METADATA_GROUP;
 use omma_common::limits::MAX_IDS;
 use omma_proto::internal::v1::{GetMetadataRequest, RunRecoveryRequest};
 use omma_proto::v1 as pb;
@@ -30,7 +29,7 @@ pub(crate) async fn recover(
 
     // Probe all nodes at once, so that a node that hangs does not use up the deadline.
     let mut probes = FuturesUnordered::new();
-    for node in cluster.preferred_replicas(&map, METADATA_GROUP) {
+    for node in cluster.nodes_and_seeds(&map) {
         probes.push(async move {
             node.send(deadline, GetMetadataRequest::default())
                 .await
@@ -51,7 +50,7 @@ pub(crate) async fn recover(
         }
     }
 
-    let message = "no surviving shard node responds at the address that `omma status` lists for it: start one at that \
-                   address. If no node has its data, restore a backup into a new cluster";
+    let message = "no surviving shard node responds: start one, and if its address has changed, add it to --shard-nodes. \
+                   If no node has its data, restore a backup into a new cluster";
     Err(ApiError::new(Reason::NodeUnreachable, message))
 }

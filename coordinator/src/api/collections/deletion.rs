@@ -16,6 +16,7 @@ use crate::access::Caller;
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::{collection_error, creation_error};
 use crate::api::rpc::request_id::build_idempotency_key;
+use crate::cluster_map::map::RetainedCollection;
 use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
 use crate::validate;
@@ -23,6 +24,8 @@ use crate::validate;
 /// How long a deletion waits for a shard node to learn of it. This is longer than the interval at which coordinators
 /// poll the metadata, so after this time they no longer send requests for the collection.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// A UID that no collection has.
+const UNUSED_UID: u64 = u64::MAX;
 
 pub(crate) async fn delete(
     context: Context,
@@ -60,6 +63,7 @@ async fn build_deletion(context: &Context, request: &pb::DeleteCollectionRequest
         name: request.collection.clone(),
         time: Some(now.into()),
         delete_unused_models: context.caller.has_all_collections(),
+        deleted_by: context.caller.identity().unwrap_or_default(),
         ..Default::default()
     };
     let retention = context.coordinator.limits.deleted_collection_retention;
@@ -124,31 +128,46 @@ async fn has_alias_error(context: &Context, name: &str) -> ApiError {
         .with_metadata("alias", alias)
 }
 
-/// Returns the tenant to whose deleted collections the caller is limited. Access to the name is not enough, because the
-/// name of a deleted collection may since have been given to another tenant.
-fn required_tenant(caller: &Caller) -> Option<&String> {
-    caller.tenant.as_ref().filter(|_| !caller.has_all_collections())
+/// Returns whether `caller` may list, undelete and purge a deleted collection. Access to its name is not enough,
+/// because the name may since have been given to somebody else.
+fn may_manage(caller: &Caller, retained: &RetainedCollection) -> bool {
+    let is_owner = caller.tenant.as_ref() == Some(&retained.description.tenant)
+        || caller.identity().as_ref() == Some(&retained.deleted_by);
+    caller.has_all_collections() || (is_owner && caller.can_access(&retained.description.name))
+}
+
+/// Returns the deleted collections that the caller may manage.
+async fn read_deleted(context: &Context) -> Result<Vec<pb::DeletedCollection>, ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let retained = map.deleted_collections.iter();
+    let manageable = retained.filter(|retained| may_manage(&context.caller, retained));
+    Ok(manageable.map(|retained| retained.description.clone()).collect())
 }
 
 pub(crate) async fn list(
     context: Context,
     _: pb::ListDeletedCollectionsRequest,
 ) -> Result<pb::ListDeletedCollectionsResponse, ApiError> {
-    let map = context.cluster().fresh_map(context.deadline).await?;
-    let is_listed = |deleted: &&pb::DeletedCollection| {
-        context.caller.can_access(&deleted.name)
-            && required_tenant(&context.caller).is_none_or(|tenant| *tenant == deleted.tenant)
-    };
-    let collections = map.deleted_collections.iter().filter(is_listed).cloned().collect();
+    let collections = read_deleted(&context).await?;
     Ok(pb::ListDeletedCollectionsResponse { collections })
 }
 
-fn build_selector(caller: &Caller, name: &str, uid: u64) -> Result<node::DeletedCollectionSelector, ApiError> {
+/// Selects the only deleted collection of the caller that has this `name`, and this `uid` unless that is 0.
+async fn build_selector(context: &Context, name: &str, uid: u64) -> Result<node::DeletedCollectionSelector, ApiError> {
     validate::resource_name("collection", name)?;
+    let mut matches = read_deleted(context).await?;
+    matches.retain(|deleted| deleted.name == name && (uid == 0 || uid == deleted.uid));
+
+    let selected_uid = match &matches[..] {
+        // The command must still be proposed, because it may be a retry whose first attempt has succeeded.
+        [] => UNUSED_UID,
+        [deleted] => deleted.uid,
+        _ => return Err(selection_error(MetadataRejection::AmbiguousName, name, uid)),
+    };
     Ok(node::DeletedCollectionSelector {
         name: name.to_owned(),
-        uid,
-        tenant: required_tenant(caller).cloned(),
+        uid: selected_uid,
+        tenant: None,
     })
 }
 
@@ -169,7 +188,8 @@ fn selection_error(rejection: MetadataRejection, name: &str, uid: u64) -> ApiErr
                 format!(" with the UID {uid}")
             };
             let message = format!(
-                "there is no deleted collection {name:?}{with_uid}, or it has been purged or belongs to another tenant"
+                "there is no deleted collection {name:?}{with_uid}, or it has been purged, or it belongs to somebody \
+                 else: ask an admin of all collections"
             );
             ApiError::new(Reason::DeletedCollectionNotFound, message).with_metadata("collection", name)
         }
@@ -182,7 +202,7 @@ pub(crate) async fn undelete(
     request: pb::UndeleteCollectionRequest,
 ) -> Result<pb::UndeleteCollectionResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
-    let selector = Some(build_selector(&context.caller, &request.collection, request.uid)?);
+    let selector = Some(build_selector(&context, &request.collection, request.uid).await?);
     let new_name = if request.new_name.is_empty() {
         &request.collection
     } else {
@@ -211,7 +231,7 @@ pub(crate) async fn purge(
     request: pb::PurgeCollectionRequest,
 ) -> Result<pb::PurgeCollectionResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
-    let selector = Some(build_selector(&context.caller, &request.collection, request.uid)?);
+    let selector = Some(build_selector(&context, &request.collection, request.uid).await?);
 
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
     let command = Command::PurgeCollection(node::PurgeCollection { selector });

@@ -66,7 +66,7 @@ where
 
 /// Returns a coordinator without shard nodes, so that handlers fail right after their validation.
 pub(crate) fn coordinator() -> Arc<Coordinator> {
-    let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
+    let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default()));
     let authenticator = Authenticator::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
     let (_, shutdown) = omma_common::shutdown::channel();
     Arc::new(Coordinator::new(cluster, Limits::default(), authenticator, shutdown))

@@ -5,7 +5,7 @@ use crate::error::LeaderAddress;
 use crate::node_client::NodePool;
 
 fn cluster() -> ClusterCache {
-    ClusterCache::new(vec![], NodePool::new(Dialer::default(), None))
+    ClusterCache::new(vec![], NodePool::new(Dialer::default()))
 }
 
 fn error(retry: RetryAction, reason: Reason) -> NodeRequestError {

@@ -42,6 +42,7 @@ async fn opening_a_video_takes_no_render_permit() {
     let mut gateway = Gateway::new(tower::service_fn(empty_response), 1 << 20, limiters, authenticator);
     gateway.original_source = Some(OriginalSource::new(Arc::new(MissingFiles), watch::channel(None).1));
     let web_ui_config = WebUiConfig {
+        hides_image_hosts: false,
         endpoint: String::new(),
         cluster_map: watch::channel(None).1,
     };

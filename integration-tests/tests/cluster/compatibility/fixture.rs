@@ -73,7 +73,6 @@ impl Fixture {
             format!("--data={}", self.path(data_folder).display()),
             format!("--listen=127.0.0.1:{grpc_port}"),
             format!("--http=127.0.0.1:{http_port}"),
-            format!("--shard-listen=127.0.0.1:{}", free_port()?),
             format!("--admin-listen={admin_address}"),
             format!("--onnxruntime={}", onnxruntime().await?.display()),
         ];

@@ -86,7 +86,6 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         format!("--data={}", run_folder.join("data").display()),
         format!("--listen={grpc}"),
         format!("--http={http}"),
-        format!("--shard-listen=127.0.0.1:{}", free_port()?),
         format!("--onnxruntime={}", onnxruntime().await?.display()),
         format!("--api-keys={}", run_folder.join("keys").display()),
         format!("--originals=photos={}", folder.display()),

@@ -49,8 +49,7 @@ async fn old_nodes_that_form_their_own_quorum_are_never_used() -> Result<()> {
     cluster
         .network()?
         .set(Party::Coordinator(0), Party::Shard(0), slow_link);
-    cluster.coordinator_process(0)?.kill();
-    cluster.coordinator_process(0)?.start()?;
+    replace_coordinator(&cluster, &[])?;
     ensure!(count_readable(&cluster, LOST_IDS).await? == 0);
     cluster
         .network()?
@@ -85,16 +84,16 @@ async fn recovering_an_old_node_affects_neither_the_cluster_nor_pinned_coordinat
     let report = run_cli(&cluster, "omma cluster recover").await?;
     let report = run_cli(&cluster, report.lines().last().context("no command")?).await?;
     let pin: Vec<&str> = report.lines().last().context("no pin")?.split_whitespace().collect();
-    restart_coordinator(&cluster, &pin)?;
+    replace_coordinator(&cluster, &pin)?;
     write(&cluster, NEW_IDS).await?;
 
     // While the survivor is down, an old node returns, and is recovered through a coordinator without the pin.
     cluster.kill(0)?;
     cluster.restart(1)?;
-    restart_coordinator(&cluster, &[])?;
+    replace_coordinator(&cluster, &[])?;
     let request = confirmation(&dry_run(&cluster).await?);
     check_pinned_coordinator_rejects_requests(&cluster, &pin).await?;
-    restart_coordinator(&cluster, &[])?;
+    replace_coordinator(&cluster, &[])?;
     recover(&cluster, &request).await?;
     write(&cluster, LOST_IDS).await?;
     check_pinned_coordinator_rejects_requests(&cluster, &pin).await?;
@@ -112,14 +111,54 @@ async fn recovering_an_old_node_affects_neither_the_cluster_nor_pinned_coordinat
     Ok(())
 }
 
-fn restart_coordinator(cluster: &Cluster, flags: &[&str]) -> Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_coordinator_does_not_use_lost_nodes() -> Result<()> {
+    let cluster = start_with_images(ClusterOptions::named("quorum_loss_restarted_coordinator")).await?;
+    for node in OLD_NODES {
+        cluster.kill(node)?;
+    }
+    recover(&cluster, &confirmation(&dry_run(&cluster).await?)).await?;
+    write(&cluster, NEW_IDS).await?;
+
+    cluster.coordinator_process(0)?.kill();
+    cluster.kill(0)?;
+    for node in OLD_NODES {
+        cluster.restart(node)?;
+    }
+    let have_leader = async || {
+        for node in OLD_NODES {
+            let report = observe_node(&cluster, node).await?;
+            if report.replicas.iter().any(|replica| replica.is_leader) {
+                return Ok(());
+            }
+        }
+        anyhow::bail!("there is no leader")
+    };
+    crate::observability::until("the old nodes have a quorum", have_leader).await?;
+    cluster.coordinator_process(0)?.start()?;
+    check_coordinator_rejects_requests(&cluster, "recovered-clusters").await?;
+
+    // The survivor also gets over the loss of the file that holds its generation.
+    std::fs::remove_file(cluster.data_folder(0)?.join("generation"))?;
+    cluster.restart(0)?;
+    ensure!(count_readable(&cluster, NEW_IDS).await? == NEW_IDS.count() as u64);
+    wait_until_old_nodes_stop(&cluster).await
+}
+
+/// Replaces the coordinator with one that has not seen any recovery.
+fn replace_coordinator(cluster: &Cluster, flags: &[&str]) -> Result<()> {
     let process = cluster.coordinator_process(0)?;
     process.kill();
+    cluster.wipe_coordinator(0)?;
     process.start_with(flags)
 }
 
 async fn check_pinned_coordinator_rejects_requests(cluster: &Cluster, pin: &[&str]) -> Result<()> {
-    restart_coordinator(cluster, pin)?;
+    replace_coordinator(cluster, pin)?;
+    check_coordinator_rejects_requests(cluster, "--cluster-id").await
+}
+
+async fn check_coordinator_rejects_requests(cluster: &Cluster, expected_hint: &str) -> Result<()> {
     let client = cluster.client()?;
     let is_rejected = || async {
         match client
@@ -127,7 +166,7 @@ async fn check_pinned_coordinator_rejects_requests(cluster: &Cluster, pin: &[&st
             .get_cluster_status(GetClusterStatusRequest::default())
             .await
         {
-            Err(status) if status.message().contains("--cluster-id") => Ok(true),
+            Err(status) if status.message().contains(expected_hint) => Ok(true),
             result => result.map(|_| false),
         }
     };

@@ -2,6 +2,7 @@
 
 mod fencing;
 mod interruptions;
+mod moved_nodes;
 mod partial_loss;
 mod runbook;
 mod stale_metadata;

@@ -2,6 +2,9 @@
 
 use anyhow::{Result, ensure};
 use omma_common::error::Reason;
+use omma_coordinator::access::Role;
+use omma_coordinator::access::keys::new_key;
+use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
@@ -184,4 +187,55 @@ async fn a_tenant_can_only_undelete_its_own_collections() -> Result<()> {
             .check(Reason::PermissionDenied, "")?;
     }
     Ok(undelete(client, &own_name, "").await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reused_name_does_not_expose_a_deleted_collection() -> Result<()> {
+    const NAME: &str = "photos";
+    let cluster = Cluster::start(ClusterOptions::single("reused_name").secured()).await?;
+    let secrets = cluster.secrets()?;
+    let mut lines = std::fs::read_to_string(secrets.file("keys"))?;
+    let mut add_key = |id, tenant: Option<&str>| {
+        let mut key = new_key(id, &[Role::Admin], &[NAME.to_owned()], None)?;
+        if let Some(tenant) = tenant {
+            key = key.with_tenant(tenant)?;
+        }
+        lines += &format!("{}\n", key.line);
+        Client::with_key(secrets.channel(cluster.address()?)?, &key.key)
+    };
+    let owner = add_key("first", None)?;
+    let rotated_owner = add_key("first", None)?;
+    let successor = add_key("second", None)?;
+    let namesake = add_key("first", Some("other"))?;
+    std::fs::write(secrets.file("keys"), lines)?;
+
+    let list = async |client: &Client| {
+        let request = ListDeletedCollectionsRequest {};
+        let response = client.collections().list_deleted_collections(request).await?;
+        anyhow::Ok(response.into_inner().collections)
+    };
+    let may_call = async |_: &Cluster, _| list(&namesake).await;
+    cluster.wait_until("the keys are valid", TIMEOUT, may_call).await?;
+    let uid = owner.create(NAME, Some(2)).await?.uid;
+    delete(&owner, NAME).await?;
+
+    for stranger in [&successor, &namesake] {
+        ensure!(list(stranger).await?.is_empty());
+        Rejection::from_result(undelete(stranger, NAME, "").await)?.check(Reason::DeletedCollectionNotFound, "")?;
+        let purge = PurgeCollectionRequest {
+            collection: NAME.into(),
+            uid,
+            ..Default::default()
+        };
+        Rejection::from_result(stranger.collections().purge_collection(purge).await)?
+            .check(Reason::DeletedCollectionNotFound, "")?;
+    }
+
+    // The successor's collection of the same name does not make the name ambiguous for the owner.
+    successor.create(NAME, Some(2)).await?;
+    delete(&successor, NAME).await?;
+    ensure!(list(&cluster.client()?).await?.len() == 2);
+    undelete(&rotated_owner, NAME, "").await?;
+    ensure!(matches!(&list(&successor).await?[..], [deleted] if deleted.uid != uid));
+    Ok(())
 }
