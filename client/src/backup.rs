@@ -2,9 +2,10 @@
 //!
 //! A *shard group* is a Raft group that holds one partition of the images.
 
+use omma_common::backup::unfinished_restore;
 use omma_proto::v1::{
-    BackupImage, BackupMetadata, BeginBackupRequest, BeginBackupResponse, Collection, ReadBackupRequest,
-    ReadBackupResponse, RestoreCollectionRequest, RestoreImagesRequest,
+    BackupImage, BackupMetadata, BeginBackupRequest, BeginBackupResponse, Collection, FinishRestoreRequest,
+    ReadBackupRequest, ReadBackupResponse, RestoreCollectionRequest, RestoreImagesRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -14,7 +15,8 @@ impl Omma {
     /// Takes a snapshot of the collection in each of the shard `groups`, or in all groups if the slice is empty.
     ///
     /// # Errors
-    /// Fails with `CollectionNotFound` if the collection does not exist, and with `SlotsMoved` during resharding.
+    /// Fails with `CollectionNotFound` if the collection does not exist, with `RestoreUnfinished` while it is
+    /// being restored, and with `SlotsMoved` during resharding.
     pub async fn begin_backup(&self, collection: &str, groups: &[u32]) -> Result<BeginBackupResponse, ClientError> {
         let request = BeginBackupRequest {
             collection: collection.to_owned(),
@@ -53,19 +55,34 @@ impl Omma {
         self.call("ReadBackup", request, send).await
     }
 
-    /// Creates a collection with the settings, fields and subscriptions of a backup. If an interrupted restore has
-    /// already created the collection, adds whatever it still lacks.
+    /// Like [`Omma::begin_restore`], but only creates the collection, and leaves it open for writes.
+    ///
+    /// # Errors
+    /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.
+    pub async fn restore_collection(&self, name: &str, metadata: BackupMetadata) -> Result<Collection, ClientError> {
+        self.begin_restore(name, metadata, "").await
+    }
+
+    /// Creates a collection with the settings, fields and subscriptions of a backup. The collection rejects other writes
+    /// than [`Omma::restore_images`] until [`Omma::finish_restore`]. `backup_id` is any text that identifies the backup.
     ///
     /// Some fields, such as learned projections, compute their values with a weight matrix. `metadata` must include
     /// these matrices, which [`Omma::get_field_weights`] returns.
     ///
     /// # Errors
-    /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.
-    pub async fn restore_collection(&self, name: &str, metadata: BackupMetadata) -> Result<Collection, ClientError> {
+    /// Fails if a collection with this name has images or different settings, if another backup is being restored into
+    /// it, or if the cluster lacks a field's model.
+    pub async fn begin_restore(
+        &self,
+        name: &str,
+        metadata: BackupMetadata,
+        backup_id: &str,
+    ) -> Result<Collection, ClientError> {
         let request = RestoreCollectionRequest {
             collection: name.to_owned(),
             metadata: Some(metadata),
             request_id: new_request_id(),
+            backup_id: backup_id.to_owned(),
         };
         let send = |request| async move { self.backup_service().restore_collection(request).await };
         self.call("RestoreCollection", request, send)
@@ -74,11 +91,11 @@ impl Omma {
             .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
-    /// Restores up to 256 images exactly as they were, overwriting images with the same IDs. Returns the number of
-    /// restored images.
+    /// Restores up to 256 images exactly as they were, except for those whose IDs are in use. Returns the number of
+    /// restored images. `target` is the result of [`Omma::begin_restore`].
     ///
     /// # Errors
-    /// Fails if `target` has been deleted, even if a new collection has the same name.
+    /// Fails if the restore has finished, or if `target` has been deleted, even if a new collection has the same name.
     pub async fn restore_images(&self, target: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
         let collection = target.name.clone();
         let collection_uid = target.uid;
@@ -87,8 +104,27 @@ impl Omma {
             collection_uid,
             images,
             request_id: new_request_id(),
+            backup_id: unfinished_restore(target).unwrap_or_default().to_owned(),
         };
         let send = |request| async move { self.backup_service().restore_images(request).await };
         Ok(self.call("RestoreImages", request, send).await?.restored_count)
+    }
+
+    /// Ends the restore that [`Omma::begin_restore`] began in `target`, and opens the collection for writes.
+    ///
+    /// # Errors
+    /// Fails if `target` has been deleted, or if another restore into it has begun since.
+    pub async fn finish_restore(&self, target: &Collection) -> Result<Collection, ClientError> {
+        let request = FinishRestoreRequest {
+            collection: target.name.clone(),
+            collection_uid: target.uid,
+            backup_id: target.restore.clone().unwrap_or_default().backup_id,
+            request_id: new_request_id(),
+        };
+        let send = |request| async move { self.backup_service().finish_restore(request).await };
+        self.call("FinishRestore", request, send)
+            .await?
+            .collection
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 }

@@ -155,6 +155,10 @@ reasons! {
     MessageTooLarge = "MESSAGE_TOO_LARGE", InvalidArgument, None;
     /// The backup's snapshot has expired. Begin the backup again.
     BackupExpired = "BACKUP_EXPIRED", FailedPrecondition, None;
+    /// A restore into the collection is running or was interrupted. Resume it, or delete the collection.
+    RestoreUnfinished = "RESTORE_UNFINISHED", FailedPrecondition, None;
+    /// The request belongs to a restore that has finished, or that was not begun in this collection.
+    NotRestoring = "NOT_RESTORING", FailedPrecondition, None;
     /// The write may or may not have taken effect; retry with the same request ID.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, Some(100);
     /// The deadline passed. A write may still take effect.

@@ -18,6 +18,8 @@ pub const MAX_ID_BYTES: usize = 256;
 pub const MAX_COLLECTION_NAME_BYTES: usize = 64;
 /// The maximum length of a request ID. A UUID has 36 bytes.
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
+/// The maximum length of the ID with which a restore identifies its backup.
+pub const MAX_BACKUP_ID_BYTES: usize = 128;
 /// The maximum dimension of a vector space.
 pub const MAX_DIMENSION: u32 = 8192;
 /// The maximum number of fields per collection, excluding the built-in ones.

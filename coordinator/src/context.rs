@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_common::backup;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::QuotaGuard;
@@ -19,6 +20,7 @@ use tonic::Request;
 use crate::access::{
     AdmittedRequest, Authenticator, Caller, ClientId, Limiters, RejectionCost, RequestMemory, RequestTimeout, Scope,
 };
+use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
@@ -199,6 +201,19 @@ impl Context {
             .await?;
         self.caller.authorize_collection(&collection.entry.name, name)?;
         Ok(collection)
+    }
+
+    /// Checks that `collection` has no unfinished restore. A restore that the cached map shows may have just finished,
+    /// so the metadata leader is asked before a request is rejected.
+    pub(crate) async fn check_not_restoring(&self, collection: &Collection) -> Result<(), ApiError> {
+        if backup::unfinished_restore(&collection.entry).is_none() {
+            return Ok(());
+        }
+        let map = Box::pin(self.cluster().fresh_map(self.deadline)).await?;
+        match map.collection_by_uid(collection.entry.uid) {
+            Some(current) => backup::check_not_restoring(&current.entry),
+            None => Err(unknown_collection(&collection.entry.name)),
+        }
     }
 
     /// Checks whether `error` occurred because `cached_collection` is stale. If the collection has been recreated or

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use omma_client::proto::{BeginBackupResponse, Collection};
 use omma_client::{ClientError, Omma};
+use omma_common::backup::check_not_restoring;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use tokio::time::{Instant, sleep};
@@ -148,8 +149,14 @@ impl NewBackup<'_> {
         let cluster_id = self.omma.status().await?.cluster_id;
         let aliases = self.omma.list_aliases().await?;
 
+        let collections = self.omma.list_collections().await?;
+        // The cluster rejects the backup of a partly restored collection. Find that out before copying the others.
+        for collection in &collections {
+            check_not_restoring(collection).map_err(|error| CliError::Failed(error.message))?;
+        }
+
         let mut manifests = Vec::new();
-        for collection in self.omma.list_collections().await? {
+        for collection in collections {
             let copy = async {
                 let snapshots = take_snapshots(self.omma, &collection.name).await?;
                 check_same_collection(&snapshots, &cluster_id, &collection)?;

@@ -20,6 +20,7 @@ mod restore;
 mod selection;
 mod send;
 mod summary;
+mod target;
 mod verify;
 
 use std::num::NonZeroUsize;

@@ -1,22 +1,22 @@
 //! Restores a backup into a cluster, which may have a different number of nodes and shards than the original cluster.
 //!
-//! A restore creates the collection and uploads its images. It then starts backfill jobs for any fields (per-image
-//! values, such as embeddings) that were incomplete when the backup was taken.
+//! A restore creates the collection, uploads its images, and opens it for writes. Until then, the cluster marks the
+//! collection with the backup's ID. Finally, the restore starts backfill jobs for any fields (per-image values, such as
+//! embeddings) that were incomplete when the backup was taken.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::Collection;
-use omma_common::error::Reason;
-use omma_common::schema;
+use omma_common::backup::unfinished_restore;
 use serde_json::json;
 
 use super::layout::BackupId;
 use super::manifest::{BackupManifest, CollectionManifest};
 use super::repository::{self, Catalog};
 use super::summary::Summary;
+use super::target::{self, Target};
 use super::{fields, locks, send};
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -46,8 +46,7 @@ pub(crate) struct RestoreArgs {
 
 #[derive(Debug, Clone, Copy, Args)]
 struct RestoreFlags {
-    /// Resume an interrupted restore of the same backup. This reverts any updates and deletions that have been made in
-    /// its collections since then.
+    /// Continue an interrupted restore of the same backup. Collections that it has finished are left as they are.
     #[arg(long)]
     resume: bool,
     /// Restore even if the cluster lacks some models. Their fields keep their embeddings, but cannot embed new images
@@ -63,7 +62,7 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
         Some(id) => id.clone(),
         None => {
             let catalog = repository::read_catalog(&store, ids).await?;
-            default_backup(&catalog, args.flags).map_err(|problem| {
+            default_backup(&catalog).map_err(|problem| {
                 let location = &store.location;
                 CliError::Failed(format!(
                     "{problem}. Choose a backup with --backup: see `omma backup list {location}`"
@@ -80,7 +79,7 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
 }
 
 /// Returns the newest backup. Fails with an explanation if the user must choose one explicitly.
-fn default_backup(catalog: &Catalog, flags: RestoreFlags) -> Result<BackupId, String> {
+fn default_backup(catalog: &Catalog) -> Result<BackupId, String> {
     if let Some(error) = catalog.damaged.values().next_back() {
         return Err(error.clone());
     }
@@ -91,9 +90,6 @@ fn default_backup(catalog: &Catalog, flags: RestoreFlags) -> Result<BackupId, St
     // After data loss, the newest backup may be a scheduled backup of the new, empty cluster.
     if catalog.backups.values().any(|backup| backup.origin != newest.origin) {
         return Err("the repository has backups of different clusters or collections".into());
-    }
-    if flags.resume && catalog.backups.len() > 1 {
-        return Err("--resume needs the backup that the interrupted restore used".into());
     }
     Ok(id.clone())
 }
@@ -120,29 +116,42 @@ async fn restore_backup(omma: &Omma, store: &Store, id: &BackupId, args: &Restor
 
     let manifest = repository::read_collection(store, id, &backup, saved_name).await?;
     let name = args.name.as_ref().unwrap_or(saved_name);
-    restore_collection(omma, store, &manifest, name, args.flags).await
+    restore_collection(omma, store, id, &manifest, name, args.flags).await
 }
 
 /// Restores the backup of one collection under `name`.
 async fn restore_collection(
     omma: &Omma,
     store: &Store,
+    id: &BackupId,
     manifest: &CollectionManifest,
     name: &str,
     flags: RestoreFlags,
 ) -> Result<Summary, CliError> {
-    check_target(omma, name, manifest, flags.resume).await?;
-    let metadata = fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
-    let target = omma.restore_collection(name, metadata).await?;
-    fields::warn_about_missing_models(manifest.collection(), &target);
+    let collection = match target::inspect(omma, name, id, manifest, flags.resume).await? {
+        Target::Begun(collection) => *collection,
+        Target::Unused => {
+            let metadata = fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
+            let restore_id = target::restore_id(id, manifest);
+            omma.begin_restore(name, metadata, &restore_id).await?
+        }
+    };
 
-    let expired_count = send::restore_images(omma, store, manifest, &target).await?;
+    let was_finished = unfinished_restore(&collection).is_none();
+    let mut expired_count = 0;
+    if !was_finished {
+        fields::warn_about_missing_models(manifest.collection(), &collection);
+        expired_count = send::restore_images(omma, store, manifest, &collection).await?;
+    }
+    omma.finish_restore(&collection).await?;
     let jobs = fields::start_backfills(omma, name).await?;
+
     let headline = format!(
         "{} restored into {name:?}",
         format_count(manifest.images, "image", "images")
     );
     let mut text = match expired_count {
+        0 if was_finished => format!("{headline} by an earlier run."),
         0 => format!("{headline}."),
         1 => format!("{headline}; 1 of them has expired."),
         _ => format!("{headline}; {} of them have expired.", format_thousands(expired_count)),
@@ -157,6 +166,7 @@ async fn restore_collection(
         "collection": name,
         "images": images,
         "expired": expired_count,
+        "already_restored": was_finished,
         "digest": manifest.digest,
         "job_ids": job_ids,
     });
@@ -171,15 +181,18 @@ async fn restore_all(
     backup: &BackupManifest,
     flags: RestoreFlags,
 ) -> Result<Summary, CliError> {
+    let mut new_names = Vec::new();
     for name in backup.collections.keys() {
         let manifest = repository::read_collection(store, id, backup, name).await?;
-        check_target(omma, name, &manifest, flags.resume).await?;
+        if let Target::Unused = target::inspect(omma, name, id, &manifest, flags.resume).await? {
+            new_names.push(name);
+        }
     }
 
     check_aliases(omma, &backup.aliases).await?;
 
     // Resolve the models of all collections up front, so that a missing model fails before any image is restored.
-    for name in backup.collections.keys() {
+    for name in new_names {
         let manifest = repository::read_collection(store, id, backup, name).await?;
         fields::resolve_models(omma, &manifest.metadata, flags.without_models).await?;
     }
@@ -188,7 +201,7 @@ async fn restore_all(
     let mut lines = Vec::new();
     for name in backup.collections.keys() {
         let manifest = repository::read_collection(store, id, backup, name).await?;
-        let Summary { json, text } = restore_collection(omma, store, &manifest, name, flags).await?;
+        let Summary { json, text } = restore_collection(omma, store, id, &manifest, name, flags).await?;
         collections.push(json);
         lines.push(text);
     }
@@ -236,168 +249,4 @@ async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -
         }
     }
     Ok(())
-}
-
-/// Fails if the collection `name` exists and the backup cannot safely be restored into it.
-async fn check_target(omma: &Omma, name: &str, manifest: &CollectionManifest, resume: bool) -> Result<(), CliError> {
-    match omma.get_collection(name).await {
-        Ok(existing) => check_existing_collection(name, &existing, manifest, resume).map_err(|problem| {
-            CliError::Failed(format!(
-                "{problem}. Use --as to restore a single collection under another name"
-            ))
-        }),
-        Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Checks that restoring into the `existing` collection cannot lose images or settings.
-///
-/// The collection must be empty, unless `resume` is set. An interrupted restore cannot be detected automatically,
-/// because a partially restored collection looks like any other collection.
-fn check_existing_collection(
-    name: &str,
-    existing: &Collection,
-    manifest: &CollectionManifest,
-    resume: bool,
-) -> Result<(), String> {
-    if existing.name != name {
-        return Err(format!(
-            "{name:?} is an alias of the collection {:?}, and a restore does not follow it",
-            existing.name
-        ));
-    }
-
-    let differences = schema::incompatible_settings(existing, manifest.collection());
-    if !differences.is_empty() {
-        return Err(format!(
-            "the collection {name:?} exists with other settings: {}",
-            differences.join(", ")
-        ));
-    }
-
-    let images = format_count(existing.image_count(), "image", "images");
-    if existing.image_count() > manifest.images {
-        return Err(format!(
-            "the collection {name:?} exists and has {images}, which is more than the backup has"
-        ));
-    }
-    if existing.image_count() > 0 && !resume {
-        return Err(format!(
-            "the collection {name:?} exists and has {images}. If an interrupted restore of this backup created it, \
-             continue with --resume, which undoes all changes since"
-        ));
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use omma_client::proto::{BackupMetadata, Field, FieldKind, VectorSpace};
-
-    use super::*;
-
-    #[test]
-    fn restore_needs_an_empty_collection_or_resume() {
-        let empty = Collection {
-            name: "photos".into(),
-            ..Collection::default()
-        };
-        let metadata = BackupMetadata {
-            collection: Some(empty.clone()),
-            subscriptions: Vec::new(),
-        };
-        let manifest = CollectionManifest {
-            metadata,
-            images: 1_000,
-            ..CollectionManifest::default()
-        };
-
-        let check = |image_count, resume| {
-            check_existing_collection(
-                "photos",
-                &Collection {
-                    image_count: Some(image_count),
-                    ..empty.clone()
-                },
-                &manifest,
-                resume,
-            )
-        };
-        assert!(
-            check(0, false).is_ok() && check(0, true).is_ok() && check(900, true).is_ok() && check(1_000, true).is_ok()
-        );
-        for image_count in [1, 900, 1_000] {
-            assert!(
-                check(image_count, false).unwrap_err().contains("--resume"),
-                "{image_count}"
-            );
-        }
-
-        assert!(check(1_001, true).unwrap_err().contains("more than the backup"));
-        for resume in [false, true] {
-            assert!(
-                check_existing_collection("live", &empty, &manifest, resume)
-                    .unwrap_err()
-                    .contains("is an alias")
-            );
-            let other = Collection {
-                without_thumbnails: true,
-                ..empty.clone()
-            };
-            assert!(
-                check_existing_collection("photos", &other, &manifest, resume)
-                    .unwrap_err()
-                    .contains("without_thumbnails")
-            );
-        }
-    }
-
-    #[test]
-    fn embeddings_are_never_restored_into_another_field() {
-        let with_field = |name: &str, space: &str, dimension| {
-            let vector_space = Some(VectorSpace {
-                id: space.into(),
-                dimension,
-            });
-            let field = Field {
-                name: name.into(),
-                kind: FieldKind::Vector.into(),
-                vector_space,
-                ..Field::default()
-            };
-            Collection {
-                name: "photos".into(),
-                fields: vec![field],
-                ..Collection::default()
-            }
-        };
-
-        let metadata = BackupMetadata {
-            collection: Some(with_field("own", "s", 2)),
-            subscriptions: Vec::new(),
-        };
-        let manifest = CollectionManifest {
-            metadata,
-            images: 1,
-            ..CollectionManifest::default()
-        };
-        assert_eq!(
-            check_existing_collection("photos", &with_field("own", "s", 2), &manifest, true),
-            Ok(())
-        );
-
-        for other in [
-            with_field("other", "s", 2),
-            with_field("own", "t", 2),
-            with_field("own", "s", 3),
-        ] {
-            assert!(
-                check_existing_collection("photos", &other, &manifest, true)
-                    .unwrap_err()
-                    .contains("its schema"),
-                "{other:?}"
-            );
-        }
-    }
 }

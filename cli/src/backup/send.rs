@@ -78,14 +78,15 @@ pub(super) async fn restore_images(
         .image_count;
     // `stored_count` excludes expired images, so it may be lower than the backup's count. The exact difference depends
     // on the cluster's clock, so accept any difference up to the number of images that have an expiration time.
-    match manifest.images.checked_sub(stored_count) {
-        Some(missing_count) if missing_count <= totals.expiring_count => Ok(missing_count),
-        _ => Err(CliError::Failed(format!(
-            "{:?} has {stored_count} images, but {} were restored: another client writes to it, or it was not created \
-             from this backup",
+    // It is higher if a client wrote to the empty collection just as the restore began.
+    let missing_count = manifest.images.saturating_sub(stored_count);
+    if missing_count > totals.expiring_count {
+        return Err(CliError::Failed(format!(
+            "{:?} has {stored_count} images, but {} were restored: run the command again with --resume",
             target.name, manifest.images
-        ))),
+        )));
     }
+    Ok(missing_count)
 }
 
 impl ImageUploader<'_> {
@@ -129,8 +130,9 @@ impl ImageUploader<'_> {
         });
         stream::iter(batches)
             .try_for_each_concurrent(CONCURRENT_REQUESTS, |batch| async move {
-                let restored_count = self.omma.restore_images(self.target, batch).await?;
-                self.bar.inc(restored_count.into());
+                let image_count = batch.iter().filter(|image| !image.is_tombstone).count();
+                self.omma.restore_images(self.target, batch).await?;
+                self.bar.inc(image_count as u64);
                 Ok(())
             })
             .await?;

@@ -147,6 +147,8 @@ class CollectionInfo:
     """
     namespaced: bool = False
     """Whether the first segment of each ID names the image's owner."""
+    restoring: bool = False
+    """Whether a restore into the collection is unfinished. It may then lack images, and accepts no writes."""
 
     @staticmethod
     def _from_proto(collection: pb.Collection) -> CollectionInfo:
@@ -177,6 +179,7 @@ class CollectionInfo:
             target_recall=collection.target_recall or CollectionInfo.target_recall,
             recalls=dict(collection.recalls),
             memory_bytes=collection.memory_bytes if collection.HasField("memory_bytes") else None,
+            restoring=collection.HasField("restore") and not collection.restore.is_finished,
         )
 
 

@@ -217,6 +217,7 @@ class PreconditionError(OmmaError):
     - `IMAGE_HAS_CONTENT`: an embeddings-only upsert would overwrite an image that was uploaded as a file. Pass
       `drop_content=True` to allow this.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
+    - `RESTORE_UNFINISHED`: the collection accepts no writes, because a restore into it is running or was interrupted.
     - `FIELD_IN_USE`: the field cannot be dropped, because a derived field or a subscription uses it. The default field
       also cannot be dropped until another field is ready to replace it.
     - `QUOTA_EXCEEDED`: the tenant or the cluster has reached a limit, which the message names.

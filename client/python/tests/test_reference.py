@@ -14,7 +14,7 @@ HERE = Path(__file__).resolve().parents[1]
 # Reasons that only occur in administrative and internal RPCs, which this package does not use.
 ADMIN_REASONS = {
     *("ADDRESS_IN_USE", "BACKUP_EXPIRED", "MEMBERS_CHANGED", "NODE_IN_USE", "NODE_NOT_FOUND", "NODE_REMOVED"),
-    *("MODEL_IN_USE", "TOO_FEW_NODES", "WRONG_CLUSTER"),
+    *("MODEL_IN_USE", "NOT_RESTORING", "TOO_FEW_NODES", "WRONG_CLUSTER"),
 }
 
 

@@ -181,6 +181,7 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 13] {
         // A restore enables it if the backup has it.
         namespaced: _,
         tombstone_retention,
+        restore: _,
     } = collection;
 
     let fields: Vec<String> = Schema::from(collection).user_fields().map(describe_field).collect();

@@ -181,11 +181,16 @@ mod tests {
             page_token: "4096".into(),
             ..Default::default()
         });
+        seed!(FinishRestoreRequest {
+            collection: collection.clone(),
+            backup_id: "backup".into(),
+            ..Default::default()
+        });
         seed!(RestoreImagesRequest {
             collection,
             images: vec![backup_image],
             request_id,
-            collection_uid: 0
+            ..Default::default()
         });
         seed!(DrainNodeRequest {
             node: node.clone(),

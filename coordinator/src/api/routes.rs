@@ -195,6 +195,11 @@ fn add_backup_rpcs(table: &mut RpcTable) {
             Collection(&request.collection)
         })
         .json_route(POST, "/v1/collections/{collection}/restore");
+    table
+        .idempotent_in_collection(Admin, restore::finish_restore, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/restore/finish");
 }
 
 /// Adds the RPCs for cluster administration. A move transfers a replica to another node, or images to another shard.

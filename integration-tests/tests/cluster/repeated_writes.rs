@@ -51,6 +51,7 @@ const CREATE: &str = r#"PUT collections/$ {"vector_space": {"id": "s", "dimensio
 const CREATE_OTHER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "s", "dimension": 2}}"#;
 const RESTORE: &str =
     r#"POST collections/$/restore {"metadata": {"collection": {"vector_space": {"id": "s", "dimension": 2}}}}"#;
+const BEGIN_RESTORE: &str = r#"POST collections/$/restore {"backup_id": "b", "metadata": {"collection": {"vector_space": {"id": "s", "dimension": 2}}}}"#;
 const PUT: &str = r#"PUT collections/$/images/a {"embedding": [1, 0], "attributes": {"v": 1}}"#;
 const PUT_NEWER: &str = r#"PUT collections/$/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
 const PUT_OTHER: &str = r#"PUT collections/$-2/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
@@ -127,6 +128,8 @@ const OTHER_WRITES: &[Case] = &[
         write: r#"POST collections/$/delete-matching {"filter": "not v = 2"}"#, between: &[PUT_COPY] },
     Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, PUT],
         write: r#"PUT collections/$/subscriptions/s {"image_id": "a", "min_score": 0}"#, between: &[REMOVE] },
+    Case { route: "POST /v1/collections/{collection}/restore/finish", before: &[BEGIN_RESTORE],
+        write: r#"POST collections/$/restore/finish {"backup_id": "b"}"#, between: &[BEGIN_RESTORE] },
     Case { route: "POST /v1/collections/{collection}/restore", before: &[], write: RESTORE, between: &["DELETE collections/$"] },
     Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: SUBSCRIBE, between: &[UNSUBSCRIBE] },
     Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, SUBSCRIBE], write: UNSUBSCRIBE, between: &[SUBSCRIBE] },

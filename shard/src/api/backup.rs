@@ -1,18 +1,14 @@
-//! Creates and reads backup snapshots, and restores records from backups.
+//! Creates and reads backup snapshots.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ImportRecordsRequest, ImportRecordsResponse,
-    ReadGroupBackupRequest, ReadGroupBackupResponse, UpsertMode, UpsertRecord, UpsertRecords,
+    BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupRequest,
+    ReadGroupBackupResponse,
 };
 
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
-use crate::images::command::MAX_RECORDS_PER_COMMAND;
-use crate::replicas::propose::{build_command, build_upsert};
-use crate::replicas::split;
 use crate::runtime::blocking;
 
 /// The target size of the records in one response. The last record of a page may overshoot this target, so it is far
@@ -88,60 +84,5 @@ impl ShardApi {
             read.respond(client, page)
         })
         .await
-    }
-
-    /// Stores image records from a backup. Each record completely replaces any stored image with the same ID.
-    pub(super) async fn import_records(
-        &self,
-        request: ImportRecordsRequest,
-        deadline: Deadline,
-    ) -> ApiResult<ImportRecordsResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
-        self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
-            .await?;
-        // Both checks cover disk space, memory and the indexing backlog. `check_can_store` adds the tenant's limits.
-        if request.ignore_tenant_limits {
-            self.node
-                .admission
-                .check_capacity(&replica, header.collection_uid, deadline)
-                .await?;
-        } else {
-            self.node
-                .admission
-                .check_can_store(&replica, header.collection_uid, deadline)
-                .await?;
-        }
-        if request.records.len() > MAX_RECORDS_PER_COMMAND {
-            return Err(ApiError::invalid_field(
-                "records",
-                format!("must have at most {MAX_RECORDS_PER_COMMAND} entries"),
-            ));
-        }
-
-        let with_restore_mode = |record| UpsertRecord {
-            mode: UpsertMode::Restore.into(),
-            ..record
-        };
-        let mut remaining_records: Vec<_> = request.records.into_iter().map(with_restore_mode).collect();
-        let template = build_upsert(&header, Vec::new());
-
-        // The records may be too large for one Raft command, so split them into several. All commands except the last
-        // are marked as partial, which tells the state machine that more records of the same request follow.
-        let mut applied_index = 0;
-        let costs = split::record_costs(&template, &remaining_records);
-        for record_count in replica.plan_command_sizes(header.collection_uid, costs).await? {
-            let upsert = UpsertRecords {
-                records: remaining_records.drain(..record_count).collect(),
-                is_partial: !remaining_records.is_empty(),
-                ..template.clone()
-            };
-            let command = build_command(&header, &request.request_id, Command::Upsert(upsert));
-            (_, applied_index) = if request.ignore_tenant_limits {
-                replica.propose_ignoring_tenant_limits(command, deadline).await?
-            } else {
-                replica.propose_command(command, deadline).await?
-            };
-        }
-        Ok(ImportRecordsResponse { applied_index })
     }
 }

@@ -8,6 +8,7 @@ use omma_proto::v1::WriteEffect;
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::GroupError;
+use crate::images::schema_of;
 use crate::jobs;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::build_command;
@@ -18,7 +19,7 @@ impl ShardApi {
         request: DeleteImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.writable_replica(request.header)?;
         self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
             .await?;
         self.node
@@ -36,6 +37,14 @@ impl ShardApi {
         if !delete.external_versions.is_empty() {
             self.check_room_for_tombstones(&replica, header.collection_uid, &delete)
                 .await?;
+        }
+        // A tombstone may be the collection's first data in this group. A newer schema fences off the delayed batches
+        // of a finished restore, which would bring the images back.
+        let has_newer_schema = replica
+            .state
+            .collection(header.collection_uid)
+            .is_some_and(|collection| schema_of(&collection).last_field_id < header.last_field_id);
+        if has_newer_schema || !delete.external_versions.is_empty() {
             delete.schema = Some(stored::from_header(&header));
         }
 

@@ -113,7 +113,7 @@ impl ShardApi {
         request: ChangeDuplicatesRequest,
         deadline: Deadline,
     ) -> ApiResult<ChangeDuplicatesResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.writable_replica(request.header)?;
         replica.raft.check_leader()?;
         self.node
             .config

@@ -20,6 +20,7 @@ mod placement;
 mod read;
 mod recovery;
 mod replay;
+mod restore;
 mod search;
 mod search_groups;
 mod shard_api;

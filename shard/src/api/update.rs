@@ -67,7 +67,7 @@ impl ShardApi {
         mut records: Vec<UpsertRecord>,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.writable_replica(request.header)?;
         self.node.admission.check_disk_and_memory(&replica)?;
         let header = jobs::order_write(&self.node, &replica, header, &mut records, deadline).await?;
 

@@ -30,7 +30,7 @@ impl ShardApi {
         request: UpsertImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<UpsertImagesResponse> {
-        let (replica, header) = self.local_replica(request.header)?;
+        let (replica, header) = self.writable_replica(request.header)?;
         self.node
             .admission
             .check_can_store(&replica, header.collection_uid, deadline)

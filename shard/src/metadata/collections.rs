@@ -1,17 +1,15 @@
-//! Commands that create, restore and update collections.
+//! Commands that create and update collections.
 //!
 //! A *field* holds one value for each image, such as an embedding. The *default field* is the vector field that a
-//! search uses if it names none. A *subscription* is a stored query that is matched against new writes.
+//! search uses if it names none.
 
-use omma_common::ids::{FieldId, check_collection_name};
-use omma_common::schema::{self, Schema};
-use omma_proto::internal::v1::{
-    CollectionEntry, Metadata, MetadataRejection, RestoreCollection, SubscriptionEntry, UpdateCollection,
-};
+use omma_common::ids::check_collection_name;
+use omma_common::schema::Schema;
+use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRejection, UpdateCollection};
 use omma_proto::v1::Collection;
 
-use super::effect::{CommandResult, Effect, collection_position, live_collection, live_entry};
-use super::{aliases, fields, jobs, subscriptions};
+use super::effect::{CommandResult, Effect, collection_position, live_entry};
+use super::{aliases, fields, jobs};
 
 /// Creates a collection.
 ///
@@ -72,58 +70,13 @@ fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
         memory_bytes: Default::default(),
         digest: Default::default(),
         recalls: Default::default(),
+        restore: None,
         ..requested.clone()
     };
     CollectionEntry {
         collection: Some(collection),
         ..Default::default()
     }
-}
-
-/// Creates a collection from a backup, unless it already exists with the same settings. Then restores its default field
-/// and its subscriptions.
-///
-/// # Errors
-/// `CollectionExists` if the existing collection has different settings. Also fails if the collection or a subscription
-/// cannot be created.
-pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> CommandResult {
-    // Work on a copy, because a rejected command must change nothing.
-    let mut updated_metadata = metadata.clone();
-    let backup = restore.collection.unwrap_or_default();
-
-    match create(&mut updated_metadata, Some(backup.clone())) {
-        Ok(_) | Err(MetadataRejection::CollectionExists) => {}
-        Err(rejection) => return Err(rejection),
-    }
-    if !schema::incompatible_settings(live_collection(&mut updated_metadata, &backup.name)?, &backup).is_empty() {
-        return Err(MetadataRejection::CollectionExists);
-    }
-    fields::choose_default(live_entry(&mut updated_metadata, &backup.name)?, &backup.default_field)?;
-    live_collection(&mut updated_metadata, &backup.name)?.namespaced |= backup.namespaced;
-
-    let collection = live_collection(&mut updated_metadata, &backup.name)?.clone();
-    for mut entry in restore.subscriptions {
-        entry.collection_uid = collection.uid;
-        entry.field_id = subscribed_field_id(&collection, &entry)?;
-        subscriptions::restore(&mut updated_metadata, entry)?;
-    }
-
-    *metadata = updated_metadata;
-    Ok(Effect::changed(collection))
-}
-
-/// Returns the ID of the field in `collection` with which a subscription compares its query embedding, or 0 if it has
-/// no query embedding. The field is looked up by name, because a restore may assign different IDs.
-fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Result<FieldId, MetadataRejection> {
-    if entry.embedding.is_empty() {
-        return Ok(0);
-    }
-    let field = entry
-        .subscription
-        .as_ref()
-        .and_then(|subscription| Schema::from(collection).field_by_name(&subscription.field))
-        .ok_or(MetadataRejection::FieldNotFound)?;
-    Ok(field.id)
 }
 
 /// Changes the settings that are present in `update`. `keep_gps` and `namespaced` can only be turned on.

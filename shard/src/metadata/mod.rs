@@ -26,6 +26,7 @@ pub(crate) mod planner;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
 mod requests;
+mod restores;
 pub(crate) mod saved_responses;
 mod state;
 mod state_machine;

@@ -10,7 +10,7 @@ use omma_proto::v1::{Collection, Model};
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{
     aliases, collections, deletion, erasure, feature_level, fields, groups, jobs, models, moves, nodes, recovery,
-    requests, saved_responses, subscriptions,
+    requests, restores, saved_responses, subscriptions,
 };
 
 /// The job ID in the outcome of a command that started no job.
@@ -53,6 +53,9 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
 }
 
 fn execute_and_remember(metadata: &mut Metadata, command: MetadataCommand) -> CommandResult {
+    if let Some(command) = &command.command {
+        restores::check_command(metadata, command)?;
+    }
     let mut effect = execute(metadata, command.command.clone())?;
     if requests::remember(metadata, command, &effect) {
         effect.changed = true;
@@ -66,7 +69,8 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRejection::NoCluster),
         Some(Command::PutNode(upsert)) => without_collection(nodes::upsert(metadata, upsert)),
         Some(Command::CreateCollection(create)) => collections::create(metadata, create.collection),
-        Some(Command::RestoreCollection(restore)) => collections::restore(metadata, restore),
+        Some(Command::RestoreCollection(restore)) => restores::begin(metadata, restore),
+        Some(Command::FinishRestore(finish)) => restores::finish(metadata, &finish),
         Some(Command::DeleteCollection(delete)) => deletion::delete(metadata, delete),
         Some(Command::UndeleteCollection(undelete)) => deletion::undelete(metadata, undelete),
         Some(Command::PurgeCollection(purge)) => deletion::purge(metadata, purge),

@@ -14,7 +14,7 @@ use omma_common::schema::built_in::DUPLICATES;
 use omma_common::schema::stored;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, UpsertRecord, UpsertRecords,
+    GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, KeptEntries, UpsertRecord, UpsertRecords,
 };
 use prost::Message;
 
@@ -68,6 +68,7 @@ pub(crate) fn build_upsert(header: &GroupRequestHeader, records: Vec<UpsertRecor
         is_partial: false,
         limits: None,
         job: None,
+        kept_entries: KeptEntries::Unspecified.into(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use omma_client::Omma;
 use omma_client::proto::{Collection, IndexType};
+use omma_common::backup::unfinished_restore;
 use omma_common::limits::DEFAULT_TARGET_RECALL;
 use omma_common::schema::{FieldView, Schema};
 
@@ -176,6 +177,15 @@ fn render_fields(
             "\n{} is incomplete in {}. {}\n",
             field.name, field.collection, field.advice
         );
+    }
+    for collection in collections {
+        if let Some(backup_id) = unfinished_restore(collection) {
+            text += &format!(
+                "\nThe restore of {backup_id:?} into {} is unfinished, so it may lack images, and accepts no writes. If \
+                 it was interrupted, run `omma restore --resume`.\n",
+                collection.name
+            );
+        }
     }
     text
 }

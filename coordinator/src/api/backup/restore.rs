@@ -1,12 +1,13 @@
 //! Restores a backup: first the collection with its subscriptions (saved queries that are matched against new
-//! images), and then the images.
+//! images), and then the images. Other writes are rejected until the restore is finished.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
+use omma_common::backup::unfinished_restore;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
+use omma_common::limits::{MAX_BACKUP_ID_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::schema;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
@@ -14,11 +15,12 @@ use omma_proto::v1 as pb;
 
 use crate::api::collections::define;
 use crate::api::rpc::propose::propose;
-use crate::api::rpc::rejections::creation_error;
+use crate::api::rpc::rejections::{collection_error, creation_error};
 use crate::api::rpc::request_id::{WriteId, build_idempotency_key};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
+use crate::reads::count;
 use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
 use crate::validate;
 
@@ -36,6 +38,7 @@ pub(crate) async fn restore_collection(
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::resource_name("collection", &name)?;
+    check_backup_id("backup_id", &request.backup_id)?;
     let pb::BackupMetadata {
         collection,
         subscriptions,
@@ -99,9 +102,13 @@ pub(crate) async fn restore_collection(
         })
         .await??;
 
+    if !request.backup_id.is_empty() {
+        Box::pin(check_empty(&context, &name)).await?;
+    }
     let restore = node::RestoreCollection {
         collection: Some(definition.entry.clone()),
         subscriptions,
+        backup_id: request.backup_id,
     };
     let outcome = propose(&context, Some(&idempotency_key), Command::RestoreCollection(restore)).await?;
     let map = context.cluster().fresh_map(context.deadline).await?;
@@ -120,6 +127,54 @@ pub(crate) async fn restore_collection(
     })
 }
 
+/// Opens a restored collection for writes.
+pub(crate) async fn finish_restore(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::FinishRestoreRequest>,
+) -> Result<pb::FinishRestoreResponse, ApiError> {
+    let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
+    check_backup_id("backup_id", &request.backup_id)?;
+
+    let finish = node::FinishRestore {
+        collection_uid: collection.entry.uid,
+        backup_id: request.backup_id.clone(),
+    };
+    let outcome = propose(&context, Some(&idempotency_key), Command::FinishRestore(finish)).await?;
+    let collection = outcome
+        .map_err(|rejection| collection_error(rejection, &request.collection))?
+        .collection;
+
+    // Finishing raises the version of the schema. A group that knows the new one rejects the restore's delayed batches.
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    if let Some(restored_collection) = map.collection_by_uid(collection.uid) {
+        let no_subscription = 0;
+        manage::notify_shard_groups(&context, restored_collection, no_subscription).await?;
+    }
+    Ok(pb::FinishRestoreResponse {
+        collection: Some(collection),
+    })
+}
+
+fn check_backup_id(path: &str, backup_id: &str) -> Result<(), ApiError> {
+    validate::bytes_at_most(path, backup_id.len(), "backup id bytes", MAX_BACKUP_ID_BYTES)
+}
+
+/// Checks that the collection `name`, if it exists, has no images other than those of an unfinished restore.
+async fn check_empty(context: &Context, name: &str) -> Result<(), ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let Some(existing) = map.collections.get(name) else {
+        return Ok(());
+    };
+    if unfinished_restore(&existing.entry).is_some()
+        || count::describe_with_counts(context, existing).await?.image_count() == 0
+    {
+        return Ok(());
+    }
+    let message = format!("collection {name:?} exists and has images: restore under another name, or delete it first");
+    Err(ApiError::new(Reason::CollectionExists, message).with_metadata("collection", name))
+}
+
 /// Checks the properties that a backup supplies, but that a request to create a collection does not, such as `recalls`
 /// (the measured recall of each vector index). Their sizes must be bounded, because they are written to the Raft log of
 /// the cluster metadata.
@@ -135,6 +190,9 @@ fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
     }
     if let Some(space) = &backup.vector_space {
         validate::vector_space(&field_path("vector_space"), space)?;
+    }
+    if let Some(restore) = &backup.restore {
+        check_backup_id(&field_path("restore.backup_id"), &restore.backup_id)?;
     }
 
     validate::check_entry_count(
@@ -185,6 +243,7 @@ pub(crate) async fn restore_images(
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::list_length("images", request.images.len(), "restored images", MAX_IMAGES)?;
+    check_backup_id("backup_id", &request.backup_id)?;
 
     let limits = context.coordinator.limits;
     let validate_images = {
@@ -206,6 +265,7 @@ pub(crate) async fn restore_images(
     let deadline = context.deadline;
     let collection = &collection;
     let records = &records;
+    let backup_id = &request.backup_id;
     let ignore_tenant_limits = context.caller.is_cluster_admin();
     let send = |map: Arc<ClusterMap>| async move {
         let writes = partition_by_group(&map, records.clone(), |record| &record.id)
@@ -216,6 +276,7 @@ pub(crate) async fn restore_images(
                     records,
                     request_id: write_id.request_id.clone(),
                     ignore_tenant_limits,
+                    backup_id: backup_id.clone(),
                 };
                 send_to_leader(cluster, group, deadline, request)
             });
@@ -228,8 +289,11 @@ pub(crate) async fn restore_images(
         }
     };
     // An epoch is a version of the cluster map. Any version is recent enough for the first attempt.
-    retry_if_moved(&context, ANY_EPOCH, send).await??;
+    let responses = retry_if_moved(&context, ANY_EPOCH, send).await??;
+
+    let image_count = request.images.iter().filter(|image| !image.is_tombstone).count() as u32;
+    let skipped_count = responses.iter().map(|response| response.skipped_count).sum();
     Ok(pb::RestoreImagesResponse {
-        restored_count: request.images.iter().filter(|image| !image.is_tombstone).count() as u32,
+        restored_count: image_count.saturating_sub(skipped_count),
     })
 }

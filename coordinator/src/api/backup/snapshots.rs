@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use omma_common::backup::MAX_KEYS_PER_READ;
+use omma_common::backup::{MAX_KEYS_PER_READ, check_not_restoring};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::SLOT_COUNT;
@@ -109,6 +109,7 @@ async fn try_begin(
     drop(permit);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
     let collection = map.collection_by_uid(uid).ok_or_else(not_found)?;
+    check_not_restoring(&collection.entry)?;
 
     let groups = map_before
         .groups
@@ -117,18 +118,17 @@ async fn try_begin(
         .filter(|id| group_ids.is_empty() || group_ids.contains(id));
     let group_backups = try_join_all(groups.map(|group| begin_group_backup(context, collection, group))).await?;
 
-    // Check that neither resharding nor a schema change happened while the snapshots were being taken.
+    // Check that no resharding, restore or schema change happened while the snapshots were being taken. The end of a
+    // restore counts as a schema change.
     let map_after = map_without_moves(context).await?;
     if map_before.last_move_id != map_after.last_move_id {
         return Err(resharding_error());
     }
+    let collection_after = map_after.collection_by_uid(uid).ok_or_else(not_found)?;
+    check_not_restoring(&collection_after.entry)?;
     // `has_same_fields` takes the earlier fields in the form of a request header. It ignores the header's group ID, so
     // `METADATA_GROUP` is only a placeholder.
-    if !map_after
-        .collection_by_uid(uid)
-        .ok_or_else(not_found)?
-        .has_same_fields(&collection.request_header(METADATA_GROUP))
-    {
+    if !collection_after.has_same_fields(&collection.request_header(METADATA_GROUP)) {
         return Err(ApiError::new(
             Reason::FieldNotFound,
             "the collection's fields have changed",
@@ -142,7 +142,10 @@ async fn try_begin(
         })
         .collect();
     let metadata = Some(pb::BackupMetadata {
-        collection: Some(collection.entry.clone()),
+        collection: Some(pb::Collection {
+            restore: None,
+            ..collection.entry.clone()
+        }),
         subscriptions,
     });
     Ok(pb::BeginBackupResponse {

@@ -38,6 +38,7 @@ pub(crate) async fn decide(
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
     let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
     let changes = parse_changes(&request)?;
+    context.check_not_restoring(&collection).await?;
     let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
 
     let context = &context;

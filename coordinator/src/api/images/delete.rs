@@ -34,6 +34,7 @@ pub(crate) async fn delete_images(
     pending_ids.dedup();
     validate::etags(&request.if_match, &pending_ids)?;
     validate::external_versions(&request.external_versions, &pending_ids)?;
+    context.check_not_restoring(&collection).await?;
 
     let context = &context;
     let collection = &collection;

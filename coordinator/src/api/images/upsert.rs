@@ -121,6 +121,7 @@ pub(super) async fn scatter_writes<W: ImageWrite>(
     write_id: &WriteId,
     build_request: impl Fn(Vec<W>) -> node::UpsertImagesRequest + Copy,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
+    context.check_not_restoring(collection).await?;
     namespaces::record_writer(context, collection).await?;
 
     let cluster = context.cluster();

@@ -47,6 +47,7 @@ impl_idempotent_request! {
     DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
     CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
     SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest EraseDeletedDataRequest
+    FinishRestoreRequest
 }
 
 /// Returns the saved response to `request`, or otherwise runs `handler` and saves its response. Errors are not saved.

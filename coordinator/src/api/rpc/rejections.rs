@@ -1,6 +1,7 @@
 //! Converts a [`MetadataRejection`] into an API error. A rejection is the reason why the Raft group that stores the
 //! cluster metadata did not apply a command.
 
+use omma_common::backup;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_proto::internal::v1::MetadataRejection;
@@ -12,6 +13,9 @@ pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -
     let (reason, message) = match rejection {
         MetadataRejection::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
         MetadataRejection::CollectionNotFound => return unknown_collection(collection),
+        MetadataRejection::RestoreUnfinished => return backup::restore_unfinished_error(collection),
+        MetadataRejection::NotRestoring => return backup::not_restoring_error(collection),
+        MetadataRejection::RestoreNeedsUpgrade => return backup::restore_needs_upgrade_error(),
         MetadataRejection::IsAlias => {
             let problem = "is an alias; this request needs the collection's own name";
             return ApiError::invalid_field("collection", problem).with_metadata("collection", collection);

@@ -265,6 +265,13 @@ impl Caller<'_> {
                 };
                 backup.restore_images(request).await.map(drop)
             }
+            "FinishRestore" => {
+                let request = pb::FinishRestoreRequest {
+                    collection: name(),
+                    ..Default::default()
+                };
+                backup.finish_restore(request).await.map(drop)
+            }
             other => self.call_fields_or_jobs(other, collection).await,
         }
     }

@@ -193,7 +193,11 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
         .expect_success(&cluster, &["backup", "--all", "--to", &full_location])
         .await?;
     backups
-        .expect_failure(&cluster, &["restore", "--from", &full_location], "--resume")
+        .expect_failure(
+            &cluster,
+            &["restore", "--from", &full_location],
+            "exists and has 1 image",
+        )
         .await?;
     omma.set_alias("live", "empty").await?;
     omma.delete_collection("a").await?;

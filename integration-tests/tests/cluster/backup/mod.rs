@@ -10,6 +10,7 @@ mod keep;
 mod proxy;
 mod quotas;
 mod restorable;
+mod resume;
 mod role;
 
 use std::path::{Path, PathBuf};
@@ -355,7 +356,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     Ok(())
 }
 
-/// Checks that a restore does not overwrite a collection that has changed since, unless `--resume` is given.
+/// Checks that a restore does not overwrite a collection that has changed since.
 async fn check_restore_preserves_changes(
     backups: &Backups,
     target: &Cluster,

@@ -64,7 +64,7 @@ async fn random_collections_survive_backup_and_restore() -> Result<()> {
     let options = ClusterOptions::single("restorable_target").coordinator_flags(&lower_limits);
     let target = Cluster::start(ClusterOptions { groups: 3, ..options }).await?;
     let omma = connect(&target).await?;
-    // The second run simulates resuming an interrupted restore.
+    // The second run finds all collections finished.
     for resume in [&[][..], &["--resume"]] {
         let restored = backups
             .expect_success(&target, &[&["restore", "--from", &full_location], resume].concat())
@@ -73,11 +73,15 @@ async fn random_collections_survive_backup_and_restore() -> Result<()> {
         ensure!(omma.list_collections().await?.len() == COLLECTIONS && restored.len() == COLLECTIONS);
         for ((name, content), report) in contents.iter().zip(restored) {
             compare(&omma, name, content).await?;
+            ensure!(report["already_restored"] != resume.is_empty(), "{report}");
             let live_count = report["images"]
                 .as_u64()
                 .zip(report["expired"].as_u64())
                 .map(|(total, expired)| total - expired);
-            ensure!(live_count == Some(content.images.len() as u64), "{report}");
+            ensure!(
+                !resume.is_empty() || live_count == Some(content.images.len() as u64),
+                "{report}"
+            );
         }
         ensure!(omma.list_aliases().await? == aliases);
     }
@@ -187,6 +191,7 @@ fn check_all_settings_covered(contents: &BTreeMap<String, Content>) -> Result<()
         "digest",
         "thumbnail_bytes",
         "memory_bytes",
+        "restore",
     ];
 
     for field in descriptor
@@ -207,6 +212,7 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
     settings.name.clear();
     settings.uid = 0;
     settings.create_time = None;
+    settings.restore = None;
     // These statistics include expired images until they are deleted.
     settings.image_count = None;
     settings.digest = Default::default();

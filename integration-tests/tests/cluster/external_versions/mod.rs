@@ -3,7 +3,6 @@
 mod consumer;
 mod log;
 mod repeated_ids;
-mod resumed_restore;
 mod tombstones;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -121,9 +121,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
         }
     }
 
-    let resume = ["restore", "--from", &place, "--as", "again", "--resume"];
-    omma.delete_images("again", vec!["unwanted".into(), "wanted".into()])
-        .await?;
+    let restore = ["restore", "--from", &place, "--as", "again"];
     omma.delete_subscription("again", "own").await?;
     let collection = "again".into();
     let subscription = "own".into();
@@ -136,8 +134,14 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
         ..Default::default()
     };
     omma.create_subscription(other).await?;
+    let ids = Content::read(omma, "again")
+        .await?
+        .stored
+        .into_iter()
+        .map(|image| image.id);
+    omma.delete_images("again", ids.collect()).await?;
     backups
-        .expect_failure(cluster, &resume, "a different subscription with the same name")
+        .expect_failure(cluster, &restore, "a different subscription with the same name")
         .await?;
     Ok(())
 }

@@ -33,6 +33,7 @@ impl Content {
             settings.create_time,
             settings.digest,
             settings.memory_bytes,
+            settings.restore,
         ) = Default::default();
         for field in &mut settings.fields {
             field.id = 0;

@@ -147,7 +147,7 @@ impl FieldCase<'_> {
             "UpsertImages" | "IngestImages" | "DeleteImages" | "ListEvents" | "DeleteSubscription" => Ok(()),
             // These are tested at the end of `check_all_rpcs`.
             "FindDuplicates" | "ListDuplicates" | "DecideDuplicates" | "ListSubscriptions" => Ok(()),
-            "BeginBackup" | "ReadBackup" | "RestoreCollection" | "RestoreImages" => Ok(()),
+            "BeginBackup" | "ReadBackup" | "RestoreCollection" | "RestoreImages" | "FinishRestore" => Ok(()),
             // These name no field, and need no default.
             "DeleteMatchingImages" | "UpdateAttributes" | "UpdateMatchingImages" | "FollowEvents" => Ok(()),
             other => bail!("add a test case for the new RPC {other}"),

@@ -20,8 +20,8 @@ use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values, warnings};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordDetails, RecordProblem, StoredEvent,
-    StoredField, StoredRecord, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
+    AttributeLimits, EventPosition, ImageOutcome, ImageRejection, KeptEntries, RecordDetails, RecordProblem,
+    StoredEvent, StoredField, StoredRecord, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
@@ -44,6 +44,7 @@ impl PendingChanges<'_> {
         log_index: u64,
         upsert: UpsertRecords,
     ) -> Result<ImageOutcome, StateError> {
+        let kept_entries = upsert.kept_entries();
         let UpsertRecords {
             schema,
             records: writes,
@@ -96,6 +97,9 @@ impl PendingChanges<'_> {
             let (effect, details) = match (&job, &write.update) {
                 (Some(job), _) => writer.apply_job(job.job_id, version, &write, limits, write_micros, &expiry)?,
                 _ if writer.is_stale(&write)? => (WriteEffect::Stale, RecordDetails::default()),
+                _ if writer.is_kept(kept_entries, &write.id, &expiry)? => {
+                    (WriteEffect::Stale, RecordDetails::default())
+                }
                 _ if write.awaits_deletion => not_written(RecordProblem::AwaitsDeletion),
                 (None, Some(update)) => writer.update_attributes(version, &write, update, limits, &expiry)?,
                 (None, None) => writer.upsert(version, &write, write_micros, &expiry)?,
@@ -165,6 +169,18 @@ impl CollectionWriter<'_, '_> {
             return Ok(false);
         }
         Ok(write.is_stale || self.images().is_stale(&write.id, write.external_version)?)
+    }
+
+    /// Whether a restore must skip the ID `id`, because it has one of the `kept_entries`.
+    fn is_kept(&self, kept_entries: KeptEntries, id: &str, expiry: &Expiry) -> Result<bool, StateError> {
+        if kept_entries == KeptEntries::Unspecified {
+            return Ok(false);
+        }
+        match self.images().find(id, [ATTRIBUTES])? {
+            Some(image) => Ok(!expiry.is_expired(&image.values)),
+            None if kept_entries == KeptEntries::Images => Ok(false),
+            None => Ok(self.images().find_tombstone(id)?.is_some()),
+        }
     }
 
     /// Stores an event for each subscription that `write` matched. `origin` is the ID of the group that wrote it.

@@ -1,6 +1,6 @@
 //! Tests external versions and tombstones in one replica. `slots_simulation` covers snapshots and slot moves.
 
-use omma_proto::internal::v1::{UpsertMode, UpsertRecord};
+use omma_proto::internal::v1::{ImageRejection, KeptEntries, UpsertMode, UpsertRecord};
 use omma_proto::v1::AttributeUpdate;
 use omma_proto::v1::WriteEffect::{Created, Stale, Unchanged, Unspecified, Updated};
 use rand::seq::SliceRandom;
@@ -176,7 +176,7 @@ fn a_backup_pages_through_images_and_tombstones() {
 }
 
 #[test]
-fn a_restore_replaces_newer_versions() {
+fn a_complete_record_replaces_newer_versions() {
     let mut fixture = Fixture::new();
     let restored = |version| UpsertRecord {
         mode: UpsertMode::Restore.into(),
@@ -194,4 +194,58 @@ fn a_restore_replaces_newer_versions() {
     });
     assert_eq!(fixture.write(image("a", Some(3))), Stale);
     assert_eq!(fixture.write(image("a", Some(4))), Created);
+}
+
+fn restore_command(kept_entries: KeptEntries, record: UpsertRecord) -> Command {
+    let record = UpsertRecord {
+        mode: UpsertMode::Restore.into(),
+        ..record
+    };
+    let mut command = upsert_in(one_vector(DIMENSION), vec![record]);
+    if let Command::Upsert(upsert) = &mut command {
+        upsert.set_kept_entries(kept_entries);
+    }
+    command
+}
+
+#[test]
+fn a_restore_skips_the_ids_that_are_in_use() {
+    for kept_entries in [KeptEntries::Images, KeptEntries::ImagesAndTombstones] {
+        for is_tombstone in [false, true] {
+            let mut fixture = Fixture::new();
+            fixture.write(image("stored", Some(1)));
+            fixture.delete("deleted", Some(1));
+
+            let is_skipped = ["stored", "deleted", "unused"].map(|id| {
+                let record = UpsertRecord {
+                    is_tombstone,
+                    ..image(id, Some(2))
+                };
+                fixture
+                    .apply(restore_command(kept_entries, record))
+                    .effects()
+                    .eq([Stale])
+            });
+            let keeps_tombstones = kept_entries == KeptEntries::ImagesAndTombstones;
+            assert_eq!(is_skipped, [true, keeps_tombstones, false]);
+            assert_eq!(fixture.version_of("stored"), Some(1));
+        }
+    }
+}
+
+#[test]
+fn a_deletion_with_a_newer_schema_fences_off_a_delayed_restore_batch() {
+    let mut fixture = Fixture::new();
+    let batch = restore_command(KeptEntries::Images, image("a", None));
+    fixture.apply(batch.clone());
+
+    let mut schema = one_vector(DIMENSION);
+    schema.as_mut().unwrap().last_field_id += 1;
+    let delete = Command::Delete(DeleteRecords {
+        ids: vec!["a".into()],
+        schema,
+        ..Default::default()
+    });
+    assert_eq!(fixture.apply(delete).deleted_count, 1);
+    assert_eq!(fixture.apply(batch).rejection(), ImageRejection::StaleSchema);
 }

@@ -143,6 +143,7 @@ fn restore(target: &mut Metadata, source: &Metadata, order: &[Collection], quota
         let command = Command::RestoreCollection(RestoreCollection {
             collection: Some(saved.clone()),
             subscriptions: subscriptions::collection_subscriptions(source, saved.uid).to_vec(),
+            backup_id: String::new(),
         });
         run(target, quotas, command)?;
     }
