@@ -18,8 +18,8 @@ use super::index::{PackIndex, Reuse};
 use super::layout::{BackupId, collection_folder};
 use super::locks::{self, Lock};
 use super::manifest::{self, BackupManifest, CollectionManifest, FORMAT_VERSION, Origin, collection_or_empty};
-use super::pack::ImageSetDigest;
-use super::packer::Packer;
+use super::pack::{ImageSetDigest, PackChecker};
+use super::packer::{self, Packer};
 use super::read::{self, GroupCopier};
 use crate::exit::CliError;
 use crate::output::print_note;
@@ -119,6 +119,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) omma: &'a Omma,
     pub(super) store: &'a Store,
     pub(super) lock: &'a Lock<'a>,
+    pub(super) checker: &'a PackChecker,
     pub(super) id: &'a BackupId,
     /// Whether to store all images again, instead of reusing existing packs.
     pub(super) is_full: bool,
@@ -198,7 +199,7 @@ impl NewBackup<'_> {
         } else {
             Reuse::EarlierBackups
         };
-        let load = PackIndex::load(self.store, self.id, &snapshots.cluster_id, name, reuse);
+        let load = PackIndex::load(self.store, self.checker, self.id, &snapshots.cluster_id, name, reuse);
         locks::with_heartbeat(load, KEEP_ALIVE_INTERVAL, async || {
             read::keep_alive(self.omma, snapshots).await
         })
@@ -253,7 +254,7 @@ impl NewBackup<'_> {
         bar.finish_and_clear();
         let groups = results.into_iter().collect::<Result<Vec<_>, _>>()?;
         let addresses = groups.iter().flat_map(|group| &group.addresses).copied();
-        let packs = packer.finish(addresses).await?;
+        let packs = packer::select(&packer.finish().await?, addresses);
 
         let mut digest = ImageSetDigest::default();
         for group in &groups {
@@ -279,6 +280,15 @@ impl NewBackup<'_> {
         collections: Vec<CollectionManifest>,
         aliases: BTreeMap<String, String>,
     ) -> Result<FinishedBackup, CliError> {
+        // Read the new files back. The reused packs were verified at the start.
+        for collection in &collections {
+            let name = &collection.collection().name;
+            manifest::read::<CollectionManifest>(self.store, &self.id.collection_manifest_path(name)).await?;
+            for pack in &collection.packs {
+                self.checker.check(self.store, name, &pack.name).await?;
+            }
+        }
+
         // If this process was suspended, its lock may have expired, and a prune may have deleted some of its files.
         self.lock.renew().await?;
         for collection in &collections {

@@ -3,15 +3,16 @@
 //! Images are identified by their content alone. The choice of packs therefore affects what a backup costs, but never
 //! what it contains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use omma_common::backup::ImageDigest;
 
 use super::layout::{BackupId, PackName, collection_folder};
 use super::manifest::{self, CollectionManifest};
+use super::pack::{self, PackChecker};
 use super::repository::describe_damage;
-use super::{locks, pack, repack};
+use super::{locks, repack};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::store::Store;
@@ -31,7 +32,7 @@ pub(super) struct Address {
 pub(super) enum Reuse {
     /// Only the packs that the backup itself has written, in an earlier attempt.
     OwnPacks,
-    /// Also the packs of the previous backup, and those that interrupted backups have written since.
+    /// Also the packs of the previous backup, and those that interrupted backups and prunes have written since.
     EarlierBackups,
 }
 
@@ -44,10 +45,11 @@ pub(super) struct PackIndex {
 }
 
 impl PackIndex {
-    /// Indexes the packs that the backup `id` may reuse. Skips packs that are missing, have the wrong size or have a
-    /// damaged header. The caller must hold a lock.
+    /// Indexes the packs that the backup `id` may reuse. Reads each one completely, and skips those that are missing or
+    /// damaged. The caller must hold a lock.
     pub(super) async fn load(
         store: &Store,
+        checker: &PackChecker,
         id: &BackupId,
         cluster_id: &str,
         collection: &str,
@@ -62,11 +64,13 @@ impl PackIndex {
         if reuse == Reuse::OwnPacks {
             names.retain(|name| name.backup == *id);
         } else if let Some((parent_id, parent)) = find_parent(store, &files, id, cluster_id, collection).await? {
-            names.retain(|name| name.backup > parent_id);
+            // A prune may have written some of the parent's packs after the parent.
+            let parent_names: BTreeSet<_> = parent.packs.iter().map(|pack| &pack.name).collect();
+            names.retain(|name| name.backup > parent_id && !parent_names.contains(name));
             names.extend(repack::packs_to_reuse(parent.packs));
         }
 
-        let read_header = async |name: PackName| {
+        let read_pack = async |name: PackName| {
             let path = name.path(collection);
             if files.get(&path) != Some(&name.bytes.into()) {
                 return Err(pack::corruption_error(
@@ -75,13 +79,13 @@ impl PackIndex {
                     "it is missing, or has the wrong size",
                 ));
             }
-            let digests = pack::read_digests(store, collection, &name).await?;
+            let digests = checker.read_digests(store, collection, &name).await?;
             Ok((name, digests))
         };
-        let mut headers = stream::iter(names.into_iter().map(&read_header)).buffered(CONCURRENT_READS);
+        let mut packs = stream::iter(names.into_iter().map(&read_pack)).buffered(CONCURRENT_READS);
         let mut index = Self::default();
-        while let Some(header) = headers.next().await {
-            match header {
+        while let Some(pack) = packs.next().await {
+            match pack {
                 Ok((name, digests)) => index.add_pack(name, digests),
                 Err(error) => report_damage(error)?,
             }

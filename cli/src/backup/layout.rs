@@ -4,11 +4,12 @@
 //! manifests/ID.json                            a finished backup
 //! collections/NAME/ID.json                     one collection of a backup
 //! collections/NAME/ID_HASH_COUNT_BYTES.pack    images, which later backups may share
-//! locks/ID.lock                                a running backup, restore or verification
+//! locks/ID.lock                                a running backup, restore, verification or rewrite of packs
 //! locks/ID.prune                               the files that a prune is about to delete
 //! ```
 //!
-//! No two commands write the same name, so a deletion that is delayed can never hit a newer file.
+//! No two commands create the same name, so a deletion that is delayed can never hit a newer file. The only data files
+//! that change are the manifests of collections, in which a prune replaces packs with others of the same images.
 
 use std::fmt;
 use std::str::FromStr;
@@ -82,7 +83,7 @@ impl fmt::Display for BackupId {
 /// The properties of a pack that its file name records, so that a listing is enough to reuse the pack.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct PackName {
-    /// The backup that wrote the pack.
+    /// The backup that wrote the pack, or the time at which a prune wrote it.
     pub(super) backup: BackupId,
     /// The hex-encoded checksum of the pack's header.
     pub(super) hash: String,

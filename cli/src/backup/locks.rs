@@ -2,8 +2,10 @@
 //!
 //! Each side announces itself before it looks for the other, as in Dekker's algorithm, so at least one sees the other:
 //!
-//! - A backup writes a *lock*, and then reads the *deletion lists*. It does not use the files on these lists.
-//! - A prune writes a deletion list, and then looks for locks and for new backups. If there are any, it deletes nothing.
+//! - A backup, or a prune that rewrites packs, writes a *lock*, and then reads the *deletion lists*. It does not use the
+//!   files on these lists.
+//! - A prune writes a deletion list, and then looks for locks and for manifests that list these files. If there are
+//!   any, it deletes nothing.
 //!
 //! Neither side waits, so a killed command never blocks a backup or a restore. The store needs consistent listings, but
 //! no conditional writes.
@@ -11,6 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::layout::{BackupId, LOCKS};
@@ -22,6 +26,7 @@ use crate::store::Store;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// A lock that has not been renewed for this long belongs to a command that was killed.
 pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const MAX_LOCK_BYTES: u64 = 1 << 10;
 
 /// A shared lock on the data files of a repository.
 pub(super) struct Lock<'a> {
@@ -40,7 +45,11 @@ impl<'a> Lock<'a> {
     }
 
     pub(super) async fn renew(&self) -> Result<(), CliError> {
-        let owner = format!("process {}\n", std::process::id());
+        let owner = format!(
+            "process {}\n{}",
+            std::process::id(),
+            process_namespace().unwrap_or_default()
+        );
         Ok(self.store.write(&self.path, owner.into_bytes()).await?)
     }
 
@@ -84,14 +93,14 @@ pub(super) async fn lock_for_reading<T>(store: &Store, work: impl Future<Output 
         Ok(lock) => lock.hold_during(work).await,
         Err(error) => {
             print_note(format!(
-                "omma: continuing without a lock, so do not prune this backup meanwhile: {error}"
+                "omma: continuing without a lock, so do not prune the repository meanwhile: {error}"
             ));
             work.await
         }
     }
 }
 
-/// Returns the path of a running command's lock, if there is one. Deletes expired locks.
+/// Returns the path of a running command's lock, if there is one. Deletes the locks of killed commands.
 pub(super) async fn find_active_lock(store: &Store) -> Result<Option<String>, CliError> {
     // File times come from the store's clock, which may differ from this machine's. Write a file to read that clock.
     let clock_path = format!("{LOCKS}/clock");
@@ -109,12 +118,35 @@ pub(super) async fn find_active_lock(store: &Store) -> Result<Option<String>, Cl
         .filter(|file| BackupId::from_path(&file.name, LOCKS, "lock").is_some())
     {
         let age = Duration::from_nanos(clock.mtime_nanos.saturating_sub(file.mtime_nanos));
-        if age < LOCK_TIMEOUT {
+        if age < LOCK_TIMEOUT && !has_exited(store, &file.name).await {
             return Ok(Some(file.name.clone()));
         }
         store.delete(&file.name).await?;
     }
     Ok(None)
+}
+
+/// Identifies the running kernel and the PID namespace, within which a process ID has a meaning. Only Linux has this.
+fn process_namespace() -> Option<String> {
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let pid_namespace = std::fs::read_link("/proc/self/ns/pid").ok()?;
+    Some(format!("{} {}\n", boot_id.trim(), pid_namespace.display()))
+}
+
+/// Returns whether the lock at `path` certainly belongs to a process of this machine that has exited.
+async fn has_exited(store: &Store, path: &str) -> bool {
+    let Ok(Some(content)) = store.read(path, MAX_LOCK_BYTES).await else {
+        return false;
+    };
+    let local_owner = || {
+        let (pid, namespace) = str::from_utf8(&content)
+            .ok()?
+            .strip_prefix("process ")?
+            .split_once('\n')?;
+        let pid = Pid::from_raw(pid.parse().ok().filter(|pid| *pid > 0)?)?;
+        (namespace == process_namespace()?).then_some(pid)
+    };
+    local_owner().is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH))
 }
 
 #[derive(Serialize, Deserialize)]

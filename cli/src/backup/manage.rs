@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::layout::BackupId;
-use super::prune::{self, Retention};
+use super::pack::PackChecker;
+use super::prune::{self, Removal, Retention};
 use super::{locks, repository, verify};
 use crate::exit::CliError;
 use crate::output::{Output, print_note};
@@ -27,15 +28,17 @@ pub(super) enum RepositoryCommand {
         #[arg(long, value_name = "ID")]
         backup: Option<BackupId>,
     },
-    /// Delete old backups, and the files that no backup uses
+    /// Delete old backups, and erase all images that no remaining backup holds
     Prune {
         #[command(flatten)]
         repository: RepositoryArg,
         /// Keep only the newest N backups of each cluster and collection. By default, all backups are kept.
+        ///
+        /// Nothing is deleted unless the newest backup is intact.
         #[arg(long, value_name = "N", value_parser = parse_keep)]
         keep: Option<NonZeroUsize>,
     },
-    /// Delete one backup, and the files that no other backup uses
+    /// Delete one backup, and erase all images that no other backup holds
     Delete {
         #[command(flatten)]
         repository: RepositoryArg,
@@ -80,18 +83,17 @@ pub(super) async fn run(output: Output, command: RepositoryCommand) -> Result<()
                         origin: None,
                         until,
                     };
-                    retention.check_newest_backups(&store).await?;
-                    retention.apply(&store).await?
+                    retention.apply(&store, &PackChecker::default()).await?
                 }
                 None => Vec::new(),
             };
-            sweep(output, &store, &deleted).await
+            remove_unused_data(output, &store, &deleted).await
         }
         RepositoryCommand::Delete { repository, backup } => {
             let store = repository.open().await?;
             let deleted = repository::select_ids(&store, Some(&backup)).await?;
             prune::delete_backup(&store, &backup).await?;
-            sweep(output, &store, &deleted).await
+            remove_unused_data(output, &store, &deleted).await
         }
     }
 }
@@ -138,7 +140,7 @@ async fn list(output: Output, store: &Store) -> Result<(), CliError> {
 
 async fn verify(output: Output, store: &Store, requested: Option<&BackupId>) -> Result<(), CliError> {
     let ids = repository::select_ids(store, requested).await?;
-    let findings = locks::lock_for_reading(store, verify::verify(store, ids)).await?;
+    let findings = locks::lock_for_reading(store, verify::verify(store, &PackChecker::default(), ids)).await?;
 
     let mut lines = Vec::new();
     let mut backups = Vec::new();
@@ -153,17 +155,25 @@ async fn verify(output: Output, store: &Store, requested: Option<&BackupId>) -> 
     match findings.values().filter(|errors| !errors.is_empty()).count() {
         0 => print_result,
         count => Err(CliError::Failed(format!(
-            "{} damaged or unreadable. Make a new backup with --full, which uses no existing files",
+            "{} damaged or unreadable. Make a new backup, which uses no damaged files",
             format_count(count as u64, "backup is", "backups are")
         ))),
     }
 }
 
-async fn sweep(output: Output, store: &Store, deleted: &[BackupId]) -> Result<(), CliError> {
-    let freed_bytes = prune::sweep(store).await?;
+async fn remove_unused_data(output: Output, store: &Store, deleted: &[BackupId]) -> Result<(), CliError> {
+    let Removal {
+        freed_bytes,
+        is_complete,
+    } = prune::remove_unused_data(store).await?;
     let backups = format_count(deleted.len() as u64, "backup", "backups");
+    let remainder = if is_complete {
+        ""
+    } else {
+        " Images of deleted backups may remain until the next prune."
+    };
     output.print_result(
-        || json!({ "deleted_backups": deleted, "freed_bytes": freed_bytes }),
-        || format!("{backups} deleted, {} freed.", format_size(freed_bytes)),
+        || json!({ "deleted_backups": deleted, "freed_bytes": freed_bytes, "complete": is_complete }),
+        || format!("{backups} deleted, {} freed.{remainder}", format_size(freed_bytes)),
     )
 }

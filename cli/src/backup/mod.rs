@@ -17,6 +17,7 @@ mod read;
 mod repack;
 mod repository;
 mod restore;
+mod rewrite;
 mod selection;
 mod send;
 mod summary;
@@ -31,8 +32,10 @@ use create::NewBackup;
 use layout::BackupId;
 use locks::Lock;
 use manage::{RepositoryCommand, parse_keep};
+use pack::PackChecker;
 use prune::Retention;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
+use rustix::fs::Mode;
 use summary::Summary;
 
 use crate::args::CollectionArg;
@@ -52,11 +55,12 @@ pub(crate) struct BackupArgs {
     all: bool,
     /// The repository to add the backup to: a folder, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX.
     ///
-    /// Only images that the repository lacks are transferred. Use the AWS_*, GOOGLE_* or AZURE_* environment variables
-    /// to set the credentials and the endpoint.
+    /// Only images that the repository lacks are uploaded. The files that it already has are read and verified. Use
+    /// the AWS_*, GOOGLE_* or AZURE_* environment variables to set the credentials and the endpoint.
     #[arg(long = "to", value_name = "LOCATION", required = true)]
     to: Option<PathBuf>,
-    /// Afterwards, delete all but the newest N backups of the same cluster and the same collection (or --all).
+    /// Afterwards, delete all but the newest N backups of the same cluster and the same collection (or --all),
+    /// and erase the images that no remaining backup holds.
     #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
     /// Transfer all images, and share no files with earlier backups.
@@ -64,7 +68,13 @@ pub(crate) struct BackupArgs {
     full: bool,
 }
 
+/// Denies other users access to all files and folders that this process creates.
+fn make_new_files_private() {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
+}
+
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
+    make_new_files_private();
     if let Some(command) = args.command {
         return manage::run(context.output, command).await;
     }
@@ -74,10 +84,12 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 
     let id = &BackupId::now();
     let lock = &Lock::acquire(store).await?;
+    let checker = &PackChecker::default();
     let backup = NewBackup {
         omma,
         store,
         lock,
+        checker,
         id,
         is_full: args.full,
     };
@@ -99,8 +111,8 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
             origin: Some(&finished.manifest.origin),
             until: id,
         };
-        retention.apply(store).await?;
-        prune::sweep(store).await?;
+        retention.apply(store, checker).await?;
+        prune::remove_unused_data(store).await?;
     }
     print_result
 }

@@ -2,10 +2,13 @@
 //!
 //! A pack begins with a header: an 8-byte magic number, and the digest of each image. Each image follows as a 4-byte
 //! little-endian length and an encoded `BackupImage`. The file name has a checksum of the header, and the header has the
-//! checksums of the images. A backup therefore learns what a pack contains by reading only its header.
+//! checksums of the images. Every byte of a pack is therefore covered by the name that a manifest lists.
+
+use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
 use omma_common::backup::{ImageDigest, image_digest};
+use parking_lot::Mutex;
 
 use super::layout::{BackupId, PackName};
 use crate::exit::CliError;
@@ -92,16 +95,42 @@ impl PackBuilder {
     }
 }
 
-/// Reads and verifies the header of a pack, and returns the digests of its images.
-pub(super) async fn read_digests(
-    store: &Store,
-    collection: &str,
-    name: &PackName,
-) -> Result<Vec<ImageDigest>, CliError> {
-    let path = name.path(collection);
-    let length = header_bytes(name).min(MAX_PACK_BYTES as usize);
-    let header = store.read_exact(&path, length as u64).await?;
-    decode_header(name, &header).ok_or_else(|| corruption_error(store, &path, "its checksum is wrong"))
+/// Verifies packs, and reads each one only once in the course of a command.
+#[derive(Default)]
+pub(super) struct PackChecker {
+    intact_paths: Mutex<BTreeSet<String>>,
+}
+
+impl PackChecker {
+    /// Checks that a pack is intact, and returns the digests of its images.
+    pub(super) async fn read_digests(
+        &self,
+        store: &Store,
+        collection: &str,
+        name: &PackName,
+    ) -> Result<Vec<ImageDigest>, CliError> {
+        let path = name.path(collection);
+        if self.is_known(&path) {
+            let header = store.read_exact(&path, header_bytes(name) as u64).await?;
+            return decode_header(name, &header).ok_or_else(|| corruption_error(store, &path, "its checksum is wrong"));
+        }
+
+        let records = read_records(store, collection, name).await?;
+        self.intact_paths.lock().insert(path);
+        Ok(records.iter().map(|record| record.digest).collect())
+    }
+
+    /// Checks that a pack is intact.
+    pub(super) async fn check(&self, store: &Store, collection: &str, name: &PackName) -> Result<(), CliError> {
+        if !self.is_known(&name.path(collection)) {
+            self.read_digests(store, collection, name).await?;
+        }
+        Ok(())
+    }
+
+    fn is_known(&self, path: &str) -> bool {
+        self.intact_paths.lock().contains(path)
+    }
 }
 
 /// Reads and verifies a whole pack.

@@ -1,5 +1,7 @@
 //! Writes new images to packs. All shard groups of a collection fill the same pack, so only the last one is small.
 
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 use super::index::Address;
@@ -10,7 +12,7 @@ use super::selection::Selection;
 use crate::exit::CliError;
 use crate::store::Store;
 
-/// Writes the packs of one collection in one backup.
+/// Writes the packs of one collection in one backup or prune.
 pub(super) struct Packer<'a> {
     store: &'a Store,
     backup: &'a BackupId,
@@ -52,7 +54,8 @@ impl<'a> Packer<'a> {
         Ok(address)
     }
 
-    async fn flush(&self) -> Result<(), CliError> {
+    /// Uploads the open pack, so that the next image begins a new one.
+    pub(super) async fn flush(&self) -> Result<(), CliError> {
         let (path, content) = {
             let mut state = self.state.lock();
             if state.open.is_empty() {
@@ -66,22 +69,22 @@ impl<'a> Packer<'a> {
         Ok(self.store.write(&path, content).await?)
     }
 
-    /// Uploads the last pack, and returns the packs that hold the images at `addresses`.
-    pub(super) async fn finish(self, addresses: impl Iterator<Item = Address>) -> Result<Vec<PackRef>, CliError> {
+    /// Uploads the last pack, and returns the names of all packs, by number.
+    pub(super) async fn finish(self) -> Result<Vec<PackName>, CliError> {
         self.flush().await?;
-
-        let names = self.state.into_inner().closed;
-        let mut packs: Vec<_> = names
-            .into_iter()
-            .map(|name| PackRef {
-                name,
-                selection: Selection::default(),
-            })
-            .collect();
-        for address in addresses {
-            packs[address.pack as usize].selection.insert(address.position);
-        }
-        packs.retain(|pack| pack.selection.count() > 0);
-        Ok(packs)
+        Ok(self.state.into_inner().closed)
     }
+}
+
+/// Returns the packs that hold the images at `addresses`. `names` is the result of [`Packer::finish`].
+pub(super) fn select(names: &[PackName], addresses: impl IntoIterator<Item = Address>) -> Vec<PackRef> {
+    let mut selections: BTreeMap<u32, Selection> = BTreeMap::new();
+    for address in addresses {
+        selections.entry(address.pack).or_default().insert(address.position);
+    }
+    let to_ref = |(pack, selection): (u32, Selection)| PackRef {
+        name: names[pack as usize].clone(),
+        selection,
+    };
+    selections.into_iter().map(to_ref).collect()
 }

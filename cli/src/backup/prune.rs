@@ -1,6 +1,7 @@
-//! Retention: deletes old backups, and then the files that no remaining backup uses (mark and sweep).
+//! Retention: deletes old backups, and then all data that no remaining backup holds.
 //!
-//! A prune only deletes whole files, and never rewrites one. It can therefore be killed at any point.
+//! A *sweep* deletes the files that no manifest lists (mark and sweep). Packs that are only partly in use are replaced
+//! first: see [`rewrite`]. A prune can be killed at any point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
@@ -8,10 +9,10 @@ use std::num::NonZeroUsize;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::layout::{self, BackupId, COLLECTIONS};
-use super::locks::{self, LOCK_TIMEOUT};
+use super::locks::{self, LOCK_TIMEOUT, Lock};
 use super::manifest::{BackupManifest, Origin};
-use super::pack::corruption_error;
-use super::repository;
+use super::pack::PackChecker;
+use super::{repository, rewrite, verify};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::store::{ObjectInfo, Store};
@@ -44,35 +45,26 @@ impl Retention<'_> {
         expired
     }
 
-    /// Checks that older backups would not be deleted in favor of one with missing or truncated files.
-    pub(super) async fn check_newest_backups(&self, store: &Store) -> Result<(), CliError> {
+    /// Deletes the manifests of the backups that are not kept, and returns their IDs. Deletes none unless the newest
+    /// backup of each of their origins is intact.
+    pub(super) async fn apply(&self, store: &Store, checker: &PackChecker) -> Result<Vec<BackupId>, CliError> {
         let ids = repository::list_ids(store).await?;
         let backups = repository::read_catalog(store, ids).await?.backups;
         let expired = self.select_expired(&backups);
-        let mut unchecked_origins: BTreeSet<&Origin> = expired.iter().map(|id| &backups[id].origin).collect();
+        if expired.is_empty() {
+            return Ok(expired);
+        }
 
+        let mut unchecked_origins: BTreeSet<&Origin> = expired.iter().map(|id| &backups[id].origin).collect();
+        let mut newest_ids = Vec::new();
         for (id, backup) in backups.iter().rev() {
-            if id > self.until || !unchecked_origins.remove(&backup.origin) {
-                continue;
-            }
-            // A backup that another prune has deleted in the meantime is not damaged.
-            if let Err(error) = check_pack_sizes(store, id, backup).await
-                && store.size(&id.manifest_path()).await?.is_some()
-            {
-                let damage = repository::describe_damage(error)?;
-                return Err(CliError::Failed(format!(
-                    "{damage}. Nothing was pruned, because the newest backup needs that file. Make a new backup first"
-                )));
+            if id <= self.until && unchecked_origins.remove(&backup.origin) {
+                newest_ids.push(id.clone());
             }
         }
-        Ok(())
-    }
+        let lock = Lock::acquire(store).await?;
+        lock.hold_during(check_intact(store, checker, newest_ids)).await?;
 
-    /// Deletes the manifests of the backups that are not kept, and returns their IDs.
-    pub(super) async fn apply(&self, store: &Store) -> Result<Vec<BackupId>, CliError> {
-        let ids = repository::list_ids(store).await?;
-        let catalog = repository::read_catalog(store, ids).await?;
-        let expired = self.select_expired(&catalog.backups);
         for id in &expired {
             delete_backup(store, id).await?;
         }
@@ -80,101 +72,140 @@ impl Retention<'_> {
     }
 }
 
-async fn check_pack_sizes(store: &Store, id: &BackupId, backup: &BackupManifest) -> Result<(), CliError> {
-    for name in backup.collections.keys() {
-        let collection = repository::read_collection(store, id, backup, name).await?;
-        let files = store.list_files(&layout::collection_folder(name)).await?;
-        let sizes: BTreeMap<String, u64> = files.into_iter().map(|file| (file.name, file.bytes)).collect();
-        for pack in &collection.packs {
-            let path = pack.name.path(name);
-            if sizes.get(&path) != Some(&u64::from(pack.name.bytes)) {
-                return Err(corruption_error(store, &path, "it is missing, or has the wrong size"));
-            }
+async fn check_intact(store: &Store, checker: &PackChecker, ids: Vec<BackupId>) -> Result<(), CliError> {
+    for (id, errors) in verify::verify(store, checker, ids).await? {
+        // A backup that another prune has deleted in the meantime is not damaged.
+        if let Some(damage) = errors.first()
+            && store.size(&id.manifest_path()).await?.is_some()
+        {
+            return Err(CliError::Failed(format!(
+                "{damage}. Nothing was pruned, because the newest backup, {id}, is damaged. Make a new backup first"
+            )));
         }
     }
     Ok(())
 }
 
-/// Deletes a backup's manifest. Its other files stay until the next [`sweep`].
+/// Deletes a backup's manifest. Its other files stay until the next [`remove_unused_data`].
 pub(super) async fn delete_backup(store: &Store, id: &BackupId) -> Result<(), CliError> {
     store.delete(&id.manifest_path()).await?;
     print_note(format!("The backup {id} was deleted."));
     Ok(())
 }
 
-/// Deletes the data files that no backup uses, and returns their total size. Deletes nothing while another command
-/// uses the repository.
-pub(super) async fn sweep(store: &Store) -> Result<u64, CliError> {
+/// The result of [`remove_unused_data`].
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Removal {
+    /// How much smaller the repository has become.
+    pub(super) freed_bytes: u64,
+    /// Whether nothing is left to the next prune.
+    pub(super) is_complete: bool,
+}
+
+/// Removes all data that no backup holds. Stops early if another command uses the repository.
+pub(super) async fn remove_unused_data(store: &Store) -> Result<Removal, CliError> {
+    let bytes_before = stored_bytes(store).await?;
+    // The first sweep makes room for the rewritten packs.
+    let is_complete = bytes_before == 0 || (sweep(store).await? && replace_shared_packs(store).await?);
+    Ok(Removal {
+        freed_bytes: bytes_before.saturating_sub(stored_bytes(store).await?),
+        is_complete,
+    })
+}
+
+async fn stored_bytes(store: &Store) -> Result<u64, CliError> {
     let files = store.list_files(COLLECTIONS).await?;
-    if files.is_empty() || is_locked(store).await? {
-        return Ok(0);
+    Ok(files.iter().map(|file| file.bytes).sum())
+}
+
+/// Rewrites the packs that are partly unused, and deletes the old ones. Returns `false` if that is left to the next
+/// prune.
+async fn replace_shared_packs(store: &Store) -> Result<bool, CliError> {
+    let lock = Lock::acquire(store).await?;
+    let damage = lock.hold_during(rewrite::rewrite_packs(store, &lock)).await?;
+    let is_complete = sweep(store).await?;
+    match damage.first() {
+        None => Ok(is_complete),
+        Some(damage) => Err(CliError::Failed(format!(
+            "{damage}. Some images of deleted backups remain because of that. Find the damaged backups with \
+             `omma backup verify {}`, and delete them",
+            store.location
+        ))),
+    }
+}
+
+/// Deletes the data files that no backup uses. Returns `false` if that is left to the next prune, because another
+/// command uses the repository.
+async fn sweep(store: &Store) -> Result<bool, CliError> {
+    let files = store.list_files(COLLECTIONS).await?;
+    if is_locked(store).await? {
+        return Ok(false);
     }
     let garbage = Garbage::find(store, files).await?;
-    let freed_bytes = garbage.delete(store).await?;
+    let is_complete = garbage.delete(store).await?;
     delete_obsolete_lists(store).await?;
-    Ok(freed_bytes)
+    Ok(is_complete)
 }
 
-/// Data files that none of the `backups` uses.
-struct Garbage {
-    files: Vec<ObjectInfo>,
-    backups: Vec<BackupId>,
-}
+/// The paths of data files that no backup uses.
+struct Garbage(BTreeSet<String>);
 
 impl Garbage {
-    async fn find(store: &Store, mut files: Vec<ObjectInfo>) -> Result<Self, CliError> {
-        let backups = repository::list_ids(store).await?;
-        let mut used_paths = BTreeSet::new();
-        for id in &backups {
-            // A backup that another prune has deleted in the meantime is not damaged.
-            if let Err(error) = mark(store, id, &mut used_paths).await
-                && store.size(&id.manifest_path()).await?.is_some()
-            {
-                // An error of the store, such as a missing permission, does not mean that the backup is damaged.
-                let CliError::Failed(damage) = error else {
-                    return Err(error);
-                };
-                return Err(CliError::Failed(format!(
-                    "{damage}. No space was freed, because that backup may need any file. To delete it, run \
-                     `omma backup delete {} --backup {id}`",
-                    store.location
-                )));
-            }
-        }
-        files.retain(|file| layout::is_data_file(&file.name) && !used_paths.contains(&file.name));
-        Ok(Self { files, backups })
+    async fn find(store: &Store, files: Vec<ObjectInfo>) -> Result<Self, CliError> {
+        let used_paths = find_used_paths(store).await?;
+        let paths = files.into_iter().map(|file| file.name);
+        let unused_paths = paths.filter(|path| layout::is_data_file(path) && !used_paths.contains(path));
+        Ok(Self(unused_paths.collect()))
     }
 
-    /// Deletes the files, unless a backup may have begun to use them since they were found.
-    async fn delete(self, store: &Store) -> Result<u64, CliError> {
-        if self.files.is_empty() {
-            return Ok(0);
+    /// Deletes the files. Returns `false` instead if a backup may have begun to use them since they were found.
+    async fn delete(self, store: &Store) -> Result<bool, CliError> {
+        if self.0.is_empty() {
+            return Ok(true);
         }
-        let paths = self.files.iter().map(|file| file.name.clone()).collect();
-        let list_path = locks::write_deletion_list(store, paths).await?;
+        let list_path = locks::write_deletion_list(store, self.0.clone()).await?;
 
-        // A backup writes its manifest before it releases its lock, so checks in this order cannot miss it.
-        let mut freed_bytes = 0;
-        if !is_locked(store).await? && !self.is_outdated(store).await? {
-            let deletions = self.files.iter().map(|file| store.delete(&file.name));
-            stream::iter(deletions)
+        // A command writes its manifests before it releases its lock, so checks in this order cannot miss it.
+        let is_unused = !is_locked(store).await? && !self.is_outdated(store).await?;
+        if is_unused {
+            stream::iter(self.0.iter().map(|path| store.delete(path)))
                 .buffer_unordered(CONCURRENT_DELETIONS)
                 .try_collect::<()>()
                 .await?;
-            freed_bytes = self.files.iter().map(|file| file.bytes).sum();
         }
         store.delete(&list_path).await?;
-        Ok(freed_bytes)
+        Ok(is_unused)
     }
 
     async fn is_outdated(&self, store: &Store) -> Result<bool, CliError> {
-        let ids = repository::list_ids(store).await?;
-        let has_new_backup = ids.iter().any(|id| !self.backups.contains(id));
-        if has_new_backup {
-            print_note("Unused files are left to the next prune, because another backup has just finished.");
+        let is_outdated = !self.0.is_disjoint(&find_used_paths(store).await?);
+        if is_outdated {
+            print_note("Unused files are left to the next prune, because another command has just finished.");
         }
-        Ok(has_new_backup)
+        Ok(is_outdated)
     }
+}
+
+/// Returns the paths of the data files that any backup uses.
+async fn find_used_paths(store: &Store) -> Result<BTreeSet<String>, CliError> {
+    let mut used_paths = BTreeSet::new();
+    for id in &repository::list_ids(store).await? {
+        // A backup that another prune has deleted in the meantime is not damaged.
+        if let Err(error) = mark(store, id, &mut used_paths).await
+            && store.size(&id.manifest_path()).await?.is_some()
+        {
+            // An error of the store, such as a missing permission, does not mean that the backup is damaged.
+            let CliError::Failed(damage) = error else {
+                return Err(error);
+            };
+            return Err(CliError::Failed(format!(
+                "{damage}. No space was freed, because that backup may need any file. To delete it, run \
+                 `omma backup delete {} --backup {id}`",
+                store.location
+            )));
+        }
+    }
+    Ok(used_paths)
 }
 
 /// Adds the paths of a backup's data files to `used_paths`.

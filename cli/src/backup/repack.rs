@@ -2,7 +2,8 @@
 //!
 //! As images change, old packs fill up with *garbage*: images that new backups do not need. A backup that stops using a
 //! pack stores the pack's remaining images again, and a later prune deletes the pack. This is the greedy cleaning policy
-//! of a log-structured file system (Rosenblum and Ousterhout, 1992). It never changes an existing backup.
+//! of a log-structured file system (Rosenblum and Ousterhout, 1992). It bounds what a backup has to read to verify the
+//! packs that it reuses.
 
 use super::layout::PackName;
 use super::manifest::PackRef;

@@ -89,6 +89,19 @@ pub(super) async fn read_collection(
     Ok(manifest)
 }
 
+/// Like [`read_collection`], but returns `None` if a prune has deleted the backup in the meantime.
+pub(super) async fn read_collection_unless_deleted(
+    store: &Store,
+    id: &BackupId,
+    backup: &BackupManifest,
+    name: &str,
+) -> Result<Option<CollectionManifest>, CliError> {
+    match read_collection(store, id, backup, name).await {
+        Err(_) if store.size(&id.manifest_path()).await?.is_none() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 /// Returns the message of an error that concerns only one file. Passes on other errors, such as an outage of the store.
 pub(super) fn describe_damage(error: CliError) -> Result<String, CliError> {
     match error {

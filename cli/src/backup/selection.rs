@@ -21,16 +21,14 @@ impl Selection {
         self.0.iter().map(|byte| u64::from(byte.count_ones())).sum()
     }
 
+    /// Iterates over the selected positions, in ascending order.
+    pub(super) fn positions(&self) -> impl Iterator<Item = usize> {
+        (0..self.0.len() * 8).filter(|position| (self.0[position / 8] >> (position % 8)) & 1 == 1)
+    }
+
     /// Iterates over the items at the selected positions.
     pub(super) fn pick<'a, T>(&self, items: &'a [T]) -> impl Iterator<Item = &'a T> {
-        let bits = self
-            .0
-            .iter()
-            .flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1));
-        items
-            .iter()
-            .zip(bits)
-            .filter_map(|(item, is_selected)| is_selected.then_some(item))
+        self.positions().filter_map(|position| items.get(position))
     }
 }
 

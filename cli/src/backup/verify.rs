@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::layout::{BackupId, PackName};
 use super::manifest::BackupManifest;
-use super::pack::{self, ImageSetDigest};
+use super::pack::{ImageSetDigest, PackChecker};
 use super::repository::{self, describe_damage};
 use super::selection::Selection;
 use crate::exit::CliError;
@@ -18,7 +18,7 @@ pub(super) type Findings = BTreeMap<BackupId, Vec<String>>;
 type PackReferences<'a> = BTreeMap<PackName, Vec<(&'a BackupId, Selection)>>;
 
 /// Reads all files of the backups `ids`.
-pub(super) async fn verify(store: &Store, ids: Vec<BackupId>) -> Result<Findings, CliError> {
+pub(super) async fn verify(store: &Store, checker: &PackChecker, ids: Vec<BackupId>) -> Result<Findings, CliError> {
     let catalog = repository::read_catalog(store, ids).await?;
     let mut findings: Findings = catalog.backups.keys().map(|id| (id.clone(), Vec::new())).collect();
     findings.extend(catalog.damaged.into_iter().map(|(id, error)| (id, vec![error])));
@@ -29,7 +29,7 @@ pub(super) async fn verify(store: &Store, ids: Vec<BackupId>) -> Result<Findings
         .flat_map(|backup| backup.collections.keys())
         .collect();
     for name in names {
-        verify_collection(store, &catalog.backups, name, &mut findings).await?;
+        verify_collection(store, checker, &catalog.backups, name, &mut findings).await?;
     }
     Ok(findings)
 }
@@ -37,6 +37,7 @@ pub(super) async fn verify(store: &Store, ids: Vec<BackupId>) -> Result<Findings
 /// Verifies the collection `name` in all `backups` that have it.
 async fn verify_collection(
     store: &Store,
+    checker: &PackChecker,
     backups: &BTreeMap<BackupId, BackupManifest>,
     name: &str,
     findings: &mut Findings,
@@ -58,7 +59,7 @@ async fn verify_collection(
         }
     }
 
-    let digests = read_packs(store, name, references, findings).await?;
+    let digests = read_packs(store, checker, name, references, findings).await?;
     for (id, expected) in expected_digests {
         let errors = findings.entry(id.clone()).or_default();
         if errors.is_empty() && digests.get(id).copied().unwrap_or_default().to_hex() != expected {
@@ -73,6 +74,7 @@ async fn verify_collection(
 /// Verifies each pack in `references`, and returns the digest of the images that each backup selects from them.
 async fn read_packs<'a>(
     store: &Store,
+    checker: &PackChecker,
     collection: &str,
     references: PackReferences<'a>,
     findings: &mut Findings,
@@ -81,12 +83,12 @@ async fn read_packs<'a>(
     let bar = progress::bar(record_count, "verify").with_message(collection.to_owned());
     let mut digests: BTreeMap<_, ImageSetDigest> = BTreeMap::new();
     for (pack, selections) in references {
-        match pack::read_records(store, collection, &pack).await {
-            Ok(records) => {
+        match checker.read_digests(store, collection, &pack).await {
+            Ok(image_digests) => {
                 for (id, selection) in selections {
                     let digest = digests.entry(id).or_default();
-                    for record in selection.pick(&records) {
-                        digest.add(record.digest);
+                    for image_digest in selection.pick(&image_digests) {
+                        digest.add(*image_digest);
                     }
                 }
             }

@@ -7,10 +7,9 @@ use tempfile::TempDir;
 use super::*;
 use crate::backup::create::check_files;
 use crate::backup::index::{PackIndex, Reuse};
-use crate::backup::locks::Lock;
 use crate::backup::manifest::{self, CollectionManifest, FORMAT_VERSION};
 use crate::backup::pack::Record;
-use crate::backup::packer::Packer;
+use crate::backup::packer::{self, Packer};
 use crate::store::AccessMode;
 
 fn id(year: u32) -> BackupId {
@@ -40,7 +39,7 @@ impl Fixture {
                 }),
                 ..BackupMetadata::default()
             },
-            packs: packer.finish([address].into_iter()).await.unwrap(),
+            packs: packer::select(&packer.finish().await.unwrap(), [address]),
             ..CollectionManifest::default()
         };
         manifest::write(&store, &id.collection_manifest_path("a"), &collection)
@@ -63,7 +62,7 @@ impl Fixture {
     async fn find_garbage(&self) -> Garbage {
         let files = self.store.list_files(COLLECTIONS).await.unwrap();
         let garbage = Garbage::find(&self.store, files).await.unwrap();
-        assert_eq!(garbage.files.len(), 2);
+        assert_eq!(garbage.0.len(), 2);
         garbage
     }
 
@@ -126,7 +125,7 @@ async fn backups_avoid_the_files_of_an_interrupted_prune_and_the_next_prune_fini
     let fixture = Fixture::new().await;
     let store = &fixture.store;
     let reusable_count = async || {
-        let index = PackIndex::load(store, &id(2), "", "a", Reuse::EarlierBackups).await;
+        let index = PackIndex::load(store, &PackChecker::default(), &id(2), "", "a", Reuse::EarlierBackups).await;
         index.unwrap().packs.len()
     };
     assert_eq!(reusable_count().await, 1);
@@ -138,7 +137,7 @@ async fn backups_avoid_the_files_of_an_interrupted_prune_and_the_next_prune_fini
     assert_eq!(reusable_count().await, 0);
     assert!(!fixture.has_usable_files().await);
 
-    assert!(sweep(store).await.unwrap() > 0);
+    assert!(remove_unused_data(store).await.unwrap().freed_bytes > 0);
     assert!(locks::read_deletion_lists(store).await.unwrap().is_empty());
 }
 
@@ -157,6 +156,24 @@ async fn a_lock_protects_files_until_it_expires_and_foreign_files_always_stay() 
     sweep(store).await.unwrap();
     let files = store.list_files(COLLECTIONS).await.unwrap();
     assert!(files.iter().map(|file| &file.name).eq(["collections/a/notes.json"]));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_lock_of_an_exited_process_only_holds_on_other_machines() {
+    let fixture = Fixture::new().await;
+    let store = &fixture.store;
+    Lock::acquire(store).await.unwrap();
+    let path = locks::find_active_lock(store).await.unwrap().unwrap();
+    let content = std::fs::read_to_string(fixture.dir.path().join(&path)).unwrap();
+    let (_, this_machine) = content.split_once('\n').unwrap();
+
+    // Linux assigns no process ID above 2^22.
+    for (machine, is_active) in [("", true), ("another\n", true), (this_machine, false)] {
+        let content = format!("process {}\n{machine}", i32::MAX);
+        store.write(&path, content.into_bytes()).await.unwrap();
+        assert_eq!(locks::find_active_lock(store).await.unwrap().is_some(), is_active);
+    }
 }
 
 #[tokio::test]
@@ -180,7 +197,7 @@ async fn a_full_backup_reuses_only_the_packs_of_its_own_attempts() {
         (2, Reuse::OwnPacks, 0),
         (2, Reuse::EarlierBackups, 1),
     ] {
-        let index = PackIndex::load(&fixture.store, &id(year), "", "a", reuse).await;
+        let index = PackIndex::load(&fixture.store, &PackChecker::default(), &id(year), "", "a", reuse).await;
         assert_eq!(index.unwrap().packs.len(), expected_count, "{year} {reuse:?}");
     }
 }

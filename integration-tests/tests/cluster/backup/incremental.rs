@@ -26,10 +26,12 @@ struct Fixture {
     cluster: Cluster,
     backups: Backups,
     rng: StdRng,
+    /// The number of backups to keep.
+    keep: usize,
     _folder: TempDir,
 }
 
-/// The output of a backup, and the bytes that it has exchanged with each server.
+/// The output of a backup, the bytes that it has exchanged with the cluster, and those that it has sent to the store.
 #[derive(Debug)]
 struct Measured {
     report: Value,
@@ -38,7 +40,7 @@ struct Measured {
 }
 
 impl Fixture {
-    async fn start(name: &str, image_count: usize) -> Result<Self> {
+    async fn start(name: &str, image_count: usize, keep: usize) -> Result<Self> {
         let cluster = Cluster::start(ClusterOptions::single(name)).await?;
         cluster.client()?.create(COLLECTION, Some(DIMENSION as u32)).await?;
         let folder = tempfile::tempdir()?;
@@ -50,6 +52,7 @@ impl Fixture {
             cluster,
             backups,
             rng: generator(seed(name), 0),
+            keep,
             _folder: folder,
         };
         fixture.upsert(&(0..image_count).collect::<Vec<_>>()).await?;
@@ -71,14 +74,22 @@ impl Fixture {
         self.backups.expect_success(&self.cluster, arguments).await
     }
 
-    /// Runs a backup that keeps two backups. Kills it and returns `None` if it attempts more than `max_writes` writes.
+    /// Runs a backup and a prune. Kills it and returns `None` if it attempts more than `max_writes` writes.
     async fn try_back_up(&self, max_writes: u64) -> Result<Option<Measured>> {
         let store = self.backups.store.as_ref().context("no object store")?;
         let cluster_proxy = Proxy::start(self.cluster.address()?, u64::MAX).await?;
         let store_proxy = Proxy::start(store.address(), max_writes).await?;
         let child = Command::new(binary("omma")?)
             .args(["--json", "--endpoint", &cluster_proxy.url])
-            .args(["backup", "-c", COLLECTION, "--to", LOCATION, "--keep", "2"])
+            .args([
+                "backup",
+                "-c",
+                COLLECTION,
+                "--to",
+                LOCATION,
+                "--keep",
+                &self.keep.to_string(),
+            ])
             .envs(store.environment())
             .env("AWS_ENDPOINT_URL", &store_proxy.url)
             .stdout(Stdio::piped())
@@ -93,7 +104,7 @@ impl Fixture {
         Ok(Some(Measured {
             report: parse_output(&output)?,
             cluster_bytes: cluster_proxy.bytes(),
-            store_bytes: store_proxy.bytes(),
+            store_bytes: store_proxy.request_bytes(),
         }))
     }
 
@@ -139,7 +150,7 @@ async fn nightly_a_large_backup_transfers_only_changes_even_after_resharding() -
 }
 
 async fn check_transfers(name: &str, image_count: usize) -> Result<()> {
-    let mut fixture = Fixture::start(name, image_count).await?;
+    let mut fixture = Fixture::start(name, image_count, 3).await?;
     let full = fixture.back_up().await?;
     let initial_groups = fixture.cluster.shape().groups;
     let mut newest_report = Value::Null;
@@ -164,11 +175,11 @@ async fn check_transfers(name: &str, image_count: usize) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: needs a build of integration-tests/object-store"]
 async fn a_kill_before_any_write_of_a_backup_or_prune_damages_nothing() -> Result<()> {
-    let mut fixture = Fixture::start("backup_kills", 50).await?;
+    let mut fixture = Fixture::start("backup_kills", 50, 2).await?;
     let repository = fixture.backups.folder("nightly");
     let mut previous = fixture.back_up().await?;
     for max_writes in 0.. {
-        // The first pack stays in use, and each later one becomes garbage.
+        // Each prune deletes one pack, and must rewrite another one without the deleted image.
         fixture.upsert(&[48, 49]).await?;
         fixture
             .cluster
@@ -177,7 +188,13 @@ async fn a_kill_before_any_write_of_a_backup_or_prune_damages_nothing() -> Resul
             .await?;
         if let Some(last) = fixture.try_back_up(max_writes).await? {
             ensure!(max_writes >= 10, "nothing was pruned");
-            ensure!(packs(&repository)?.len() == 3, "garbage remains");
+            let prune = fixture.run(&["backup", "prune", LOCATION, "--keep", "1"]).await?;
+            let pack_bytes = packs(&repository)?.into_iter().map(|pack| Ok(pack.metadata()?.len()));
+            let stored_bytes = pack_bytes.sum::<Result<u64>>()?;
+            let full = ["backup", "-c", COLLECTION, "--to", "s3://backups/full"];
+            let needed_bytes = fixture.run(&full).await?["added_bytes"].as_u64();
+            let garbage_bytes = stored_bytes - needed_bytes.context("no size")?;
+            ensure!(garbage_bytes < DIMENSION as u64, "garbage remains after {prune}");
             fixture.check_digest(COLLECTION, &last.report).await?;
             fixture.check_restore(&last.report, "last").await?;
             break;

@@ -1,5 +1,8 @@
 //! Tests retention, and the commands that list and delete backups.
 
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 
@@ -68,5 +71,46 @@ async fn pruning_a_damaged_repository_keeps_the_last_copy() -> Result<()> {
 
     let verify = ["backup", "verify", &location, "--backup", backup_id(&intact)?];
     backups.expect_success(&cluster, &verify).await?;
+    Ok(())
+}
+
+/// Returns `path`, and all files and folders below it.
+fn walk(path: &Path) -> Result<Vec<PathBuf>> {
+    let mut paths = vec![path.to_owned()];
+    if path.is_dir() {
+        for entry in std::fs::read_dir(path)? {
+            paths.extend(walk(&entry?.path())?);
+        }
+    }
+    Ok(paths)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repository_is_private_and_keeps_nothing_of_a_pruned_image() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("backup_keep_erased")).await?;
+    let folder = tempfile::tempdir()?;
+    let backups = Backups::in_folder(folder.path());
+    let location = backups.location("kept")?;
+    let backup = ["backup", "-c", COLLECTION, "--to", &location, "--keep", "2"];
+
+    create(&cluster, COLLECTION, &["a", "b", "c", "to-be-erased"]).await?;
+    backups.expect_success(&cluster, &backup).await?;
+    cluster.client()?.delete(COLLECTION, &["to-be-erased"]).await?;
+    for is_held in [true, false] {
+        backups.expect_success(&cluster, &backup).await?;
+        let mut is_found = false;
+        for path in walk(&backups.folder("kept"))? {
+            let mode = path.metadata()?.permissions().mode();
+            ensure!(mode & 0o077 == 0, "{} has the mode {mode:o}", path.display());
+            is_found |= path.is_file() && String::from_utf8_lossy(&std::fs::read(path)?).contains("to-be-erased");
+        }
+        ensure!(is_found == is_held);
+        backups
+            .expect_success(&cluster, &["backup", "verify", &location])
+            .await?;
+    }
+
+    let restore = ["restore", "--from", &location, "--as", "again"];
+    ensure!(backups.expect_success(&cluster, &restore).await?["images"] == 3);
     Ok(())
 }

@@ -289,10 +289,7 @@ async fn check_damaged_packs(backups: &Backups, source: &Cluster) -> Result<()> 
     backups.expect_success(source, &verify).await?;
 
     flip_bit(&newest_pack()?)?;
-    backups.expect_failure(source, &verify, "--full").await?;
-    backups
-        .expect_success(source, &["backup", "-c", COLLECTION, "--to", &location, "--full"])
-        .await?;
+    backups.expect_failure(source, &verify, "1 backup is damaged").await?;
     backups.expect_success(source, &backup).await?;
     backups.expect_success(source, &verify).await?;
     Ok(())

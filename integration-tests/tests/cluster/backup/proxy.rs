@@ -18,6 +18,13 @@ pub(super) struct Proxy {
     max_writes: u64,
     writes: AtomicU64,
     bytes: AtomicU64,
+    request_bytes: AtomicU64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Request,
+    Response,
 }
 
 impl Proxy {
@@ -39,16 +46,26 @@ impl Proxy {
         self.bytes.load(Ordering::SeqCst)
     }
 
+    /// Returns the number of bytes that were sent to the server.
+    pub(super) fn request_bytes(&self) -> u64 {
+        self.request_bytes.load(Ordering::SeqCst)
+    }
+
     async fn serve(self: Arc<Self>, listener: TcpListener, address: String) -> Result<()> {
         loop {
             let (from_client, to_client) = listener.accept().await?.0.into_split();
             let (from_server, to_server) = TcpStream::connect(&address).await?.into_split();
-            tokio::spawn(self.clone().forward(from_client, to_server));
-            tokio::spawn(self.clone().forward(from_server, to_client));
+            tokio::spawn(self.clone().forward(Direction::Request, from_client, to_server));
+            tokio::spawn(self.clone().forward(Direction::Response, from_server, to_client));
         }
     }
 
-    async fn forward(self: Arc<Self>, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> Result<()> {
+    async fn forward(
+        self: Arc<Self>,
+        direction: Direction,
+        mut from: OwnedReadHalf,
+        mut to: OwnedWriteHalf,
+    ) -> Result<()> {
         to.as_ref().set_nodelay(true)?;
         let mut buffer = vec![0; 1 << 16];
         while let length @ 1.. = from.read(&mut buffer).await? {
@@ -59,6 +76,9 @@ impl Proxy {
                 std::future::pending::<()>().await;
             }
             self.bytes.fetch_add(length as u64, Ordering::SeqCst);
+            if direction == Direction::Request {
+                self.request_bytes.fetch_add(length as u64, Ordering::SeqCst);
+            }
             to.write_all(chunk).await?;
         }
         Ok(())
