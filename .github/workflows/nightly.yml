@@ -33,7 +33,8 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
-        with: { persist-credentials: false }
+        # The part `upgrade` builds an earlier commit.
+        with: { persist-credentials: false, fetch-depth: 0 }
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         # The oldest supported grpcio has no wheels for recent versions of Python.
         with: { python-version: "3.11" }

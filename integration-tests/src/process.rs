@@ -14,7 +14,7 @@ use anyhow::{Context, Result, bail};
 #[derive(Debug)]
 pub struct Process {
     name: String,
-    binary: PathBuf,
+    binary: Mutex<PathBuf>,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
     log: PathBuf,
@@ -33,7 +33,7 @@ impl Process {
         let kills = AtomicUsize::new(0);
         Self {
             name,
-            binary,
+            binary: Mutex::new(binary),
             arguments,
             environment,
             log,
@@ -59,6 +59,11 @@ impl Process {
         self.child.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Makes all later starts run `binary`, as after an upgrade.
+    pub fn set_binary(&self, binary: PathBuf) {
+        *self.binary.lock().unwrap_or_else(PoisonError::into_inner) = binary;
+    }
+
     /// Starts the process.
     pub fn start(&self) -> Result<()> {
         self.start_with(&[])
@@ -71,7 +76,8 @@ impl Process {
             bail!("{} is already running", self.name);
         }
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
-        let new_child = Command::new(&self.binary)
+        let binary = self.binary.lock().unwrap_or_else(PoisonError::into_inner);
+        let new_child = Command::new(&*binary)
             .args(&self.arguments)
             .args(extra)
             // The default would be the same port for all processes. Flags can set another one.
@@ -81,7 +87,7 @@ impl Process {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()
-            .with_context(|| format!("cannot start {}", self.binary.display()))?;
+            .with_context(|| format!("cannot start {}", binary.display()))?;
         std::fs::write(&self.pid_file, new_child.id().to_string())?;
         *child = Some(new_child);
         Ok(())

@@ -11,6 +11,8 @@ spec:
   {{- if not $values.autoscaling.enabled }}
   replicas: {{ $values.replicas }}
   {{- end }}
+  # A new version is not ready until all shard pods run it, which can take much longer than the default of ten minutes.
+  progressDeadlineSeconds: 86400
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}

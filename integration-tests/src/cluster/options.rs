@@ -23,8 +23,10 @@ pub struct ClusterOptions {
     /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and
     /// not `proxied`.
     pub rpc_faults: Option<RpcFaults>,
-    /// The binary that shard nodes run: `omma-shard`, or a build of it with a deliberate bug.
+    /// The binary that shard nodes run: `omma-shard`, a build of it with a deliberate bug, or an absolute path.
     pub shard_binary: String,
+    /// The binary that coordinators run: `omma-coordinator`, or an absolute path.
+    pub coordinator_binary: String,
     /// Additional environment variables for shard nodes.
     pub environment: Vec<(String, String)>,
     /// Additional flags for `omma-coordinator`.
@@ -49,6 +51,7 @@ impl ClusterOptions {
             proxied: false,
             rpc_faults: None,
             shard_binary: "omma-shard".to_owned(),
+            coordinator_binary: "omma-coordinator".to_owned(),
             environment: Vec::new(),
             coordinator_flags: Vec::new(),
             secured: false,

@@ -127,7 +127,7 @@ impl Cluster {
             let name = Party::Coordinator(i).to_string();
             let log = logs.join(format!("{name}.log"));
             let state_folder = run.join(&name).display().to_string();
-            let process = Process::new(name, binary("omma-coordinator")?, arguments, log, &run)
+            let process = Process::new(name, binary(&options.coordinator_binary)?, arguments, log, &run)
                 .environment(&[("XDG_STATE_HOME".to_owned(), state_folder)]);
             coordinators.push(Coordinator {
                 process,

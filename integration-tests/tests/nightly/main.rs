@@ -15,3 +15,4 @@ mod quality;
 mod restart_100k;
 mod search_cost;
 mod update_cost;
+mod upgrade;
