@@ -47,9 +47,3 @@ pub fn not_restoring_error(collection: &str) -> ApiError {
     let message = format!("collection {collection:?} has no unfinished restore of this backup");
     ApiError::new(Reason::NotRestoring, message).with_metadata("collection", collection)
 }
-
-/// Returns the error for a restore during a rolling upgrade.
-pub fn restore_needs_upgrade_error() -> ApiError {
-    let message = "the cluster is being upgraded: restore when all shard nodes run the new version";
-    ApiError::new(Reason::ClusterForming, message)
-}

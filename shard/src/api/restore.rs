@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use omma_common::backup::{check_not_restoring, not_restoring_error, restore_needs_upgrade_error, unfinished_restore};
+use omma_common::backup::{check_not_restoring, not_restoring_error, unfinished_restore};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
@@ -19,7 +19,7 @@ use omma_proto::v1::{Collection, WriteEffect};
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::state_machine::StateError;
 use crate::images::command::MAX_RECORDS_PER_COMMAND;
-use crate::metadata::feature_level::is_upgraded;
+use crate::metadata::feature_level::require_upgraded;
 use crate::replicas::propose::{build_command, build_upsert};
 use crate::replicas::{LocalReplica, split};
 
@@ -30,9 +30,7 @@ fn find_collection(metadata: &Metadata, uid: u64) -> Option<&Collection> {
 
 /// Checks that a batch of the backup `backup_id` may be stored, and returns which entries it must not replace.
 fn admit_batch(metadata: &Metadata, uid: u64, backup_id: &str) -> ApiResult<KeptEntries> {
-    if !is_upgraded(metadata) {
-        return Err(restore_needs_upgrade_error());
-    }
+    require_upgraded(metadata)?;
     let collection = find_collection(metadata, uid).ok_or(StateError::CollectionDropped)?;
     if backup_id.is_empty() {
         check_not_restoring(collection)?;

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::{FinishRestore, Metadata, MetadataRejection, Resto
 use omma_proto::v1::{Collection, RestoreStatus};
 
 use super::effect::{CommandResult, Effect, live_collection, live_entry};
-use super::{collections, feature_level, fields, subscriptions};
+use super::{collections, fields, subscriptions};
 
 /// Creates a collection from a backup, unless it already exists with the same settings. Then restores its default field
 /// and its subscriptions, and marks it with the backup's ID, if there is one. Repeating this has no effect.
@@ -25,9 +25,6 @@ pub(super) fn begin(metadata: &mut Metadata, restore: RestoreCollection) -> Comm
         backup_id: restore.backup_id,
         is_finished: false,
     });
-    if status.is_some() && !feature_level::is_upgraded(metadata) {
-        return Err(MetadataRejection::RestoreNeedsUpgrade);
-    }
     if let Ok(existing) = live_collection(metadata, &backup.name)
         && unfinished_restore(existing).is_some()
     {
@@ -127,17 +124,9 @@ mod tests {
     use omma_proto::internal::v1::{AddField, DropField, StartDeletion, StartDuplicates, StartUpdate};
 
     use super::*;
-    use crate::metadata::feature_level::{MAX_FEATURE_LEVEL, MIN_FEATURE_LEVEL};
     use crate::metadata::testing;
 
     const UID: u64 = 1;
-
-    fn cluster(feature_level: u32) -> Metadata {
-        Metadata {
-            feature_level,
-            ..testing::empty_cluster()
-        }
-    }
 
     fn begin_command(backup_id: &str) -> Command {
         Command::RestoreCollection(RestoreCollection {
@@ -168,7 +157,7 @@ mod tests {
 
     #[test]
     fn only_the_same_backup_continues_or_finishes_a_restore() {
-        let metadata = &mut cluster(MAX_FEATURE_LEVEL);
+        let metadata = &mut testing::empty_cluster();
         assert_eq!(run(metadata, begin_command("one")), Ok(true));
         assert_eq!(run(metadata, begin_command("one")), Ok(false));
         for other in ["two", ""] {
@@ -208,7 +197,7 @@ mod tests {
             }),
         ];
         for command in commands {
-            let metadata = &mut cluster(MAX_FEATURE_LEVEL);
+            let metadata = &mut testing::empty_cluster();
             run(metadata, begin_command("one")).unwrap();
             assert_eq!(
                 run(metadata, command.clone()),
@@ -217,14 +206,5 @@ mod tests {
             run(metadata, finish_command("one")).unwrap();
             assert_ne!(run(metadata, command), Err(MetadataRejection::RestoreUnfinished));
         }
-    }
-
-    #[test]
-    fn no_collection_is_marked_before_the_upgrade() {
-        let metadata = &mut cluster(MIN_FEATURE_LEVEL);
-        let rejection = MetadataRejection::RestoreNeedsUpgrade;
-        assert_eq!(run(metadata, begin_command("one")), Err(rejection));
-        assert_eq!(run(metadata, begin_command("")), Ok(true));
-        assert_eq!(live_collection(metadata, "a").unwrap().restore, None);
     }
 }

@@ -103,7 +103,7 @@ pub(crate) async fn restore_collection(
         .await??;
 
     if !request.backup_id.is_empty() {
-        Box::pin(check_empty(&context, &name)).await?;
+        Box::pin(check_can_begin(&context, &name)).await?;
     }
     let restore = node::RestoreCollection {
         collection: Some(definition.entry.clone()),
@@ -135,6 +135,8 @@ pub(crate) async fn finish_restore(
 ) -> Result<pb::FinishRestoreResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &*request, &request.request_id)?;
     check_backup_id("backup_id", &request.backup_id)?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    map.check_upgraded("a restore")?;
 
     let finish = node::FinishRestore {
         collection_uid: collection.entry.uid,
@@ -160,9 +162,11 @@ fn check_backup_id(path: &str, backup_id: &str) -> Result<(), ApiError> {
     validate::bytes_at_most(path, backup_id.len(), "backup id bytes", MAX_BACKUP_ID_BYTES)
 }
 
-/// Checks that the collection `name`, if it exists, has no images other than those of an unfinished restore.
-async fn check_empty(context: &Context, name: &str) -> Result<(), ApiError> {
+/// Checks that the collection `name` may be marked. If it exists, it must have no images other than those of an
+/// unfinished restore.
+async fn check_can_begin(context: &Context, name: &str) -> Result<(), ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
+    map.check_upgraded("a restore")?;
     let Some(existing) = map.collections.get(name) else {
         return Ok(());
     };

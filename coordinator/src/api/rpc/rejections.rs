@@ -15,7 +15,6 @@ pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -
         MetadataRejection::CollectionNotFound => return unknown_collection(collection),
         MetadataRejection::RestoreUnfinished => return backup::restore_unfinished_error(collection),
         MetadataRejection::NotRestoring => return backup::not_restoring_error(collection),
-        MetadataRejection::RestoreNeedsUpgrade => return backup::restore_needs_upgrade_error(),
         MetadataRejection::IsAlias => {
             let problem = "is an alias; this request needs the collection's own name";
             return ApiError::invalid_field("collection", problem).with_metadata("collection", collection);
