@@ -42,7 +42,7 @@ pub(super) struct Api {
     endpoint: String,
     operator_key: String,
     /// The working directory of commands.
-    folder: TempDir,
+    pub(super) folder: TempDir,
 }
 
 impl Api {
@@ -90,6 +90,7 @@ impl Api {
             .or_else(|error| match error.downcast_ref().and_then(ClientError::reason) {
                 Some(Reason::PermissionDenied) => Ok(Outcome::Denied),
                 Some(Reason::ImageNotFound) => Ok(Outcome::NotFound),
+                Some(Reason::RestoreUnfinished) => Ok(Outcome::Refused),
                 _ => Err(error),
             })
     }

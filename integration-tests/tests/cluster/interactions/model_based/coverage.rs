@@ -38,8 +38,8 @@ const OUTCOMES: [Outcome; 7] = [
     Outcome::Denied,
 ];
 
-/// The disruptions that jobs must survive after a write has overtaken them.
-const JOB_DISRUPTIONS: [Disruption; 5] = [
+/// The disruptions that must hit the races of jobs and of restores against writes.
+const RACE_DISRUPTIONS: [Disruption; 5] = [
     Disruption::NodeKill,
     Disruption::ClusterKill,
     Disruption::CoordinatorKill,
@@ -98,6 +98,10 @@ pub(super) enum Goal {
     JobRace(Race),
     /// A disruption has hit unfinished jobs that a write had overtaken.
     DisruptedJobRace(Disruption),
+    /// A write to an ID in the backup was refused during a restore, and was repeated until the restore had finished.
+    RestoreRace(WriteKind),
+    /// A disruption has hit an unfinished restore.
+    DisruptedRestoreRace(Disruption),
     /// A check has exercised its feature directly after a disruption.
     Check(Check, User, Disruption),
     Write(Outcome),
@@ -109,7 +113,9 @@ pub(super) enum Goal {
 pub(super) fn check(reached: &BTreeSet<Goal>) -> Result<()> {
     let mut missing = vec![Goal::SubscriptionEvent, Goal::QuerySampleLoaded];
     missing.extend(required_races().into_iter().map(Goal::JobRace));
-    missing.extend(JOB_DISRUPTIONS.map(Goal::DisruptedJobRace));
+    missing.extend(RACE_DISRUPTIONS.map(Goal::DisruptedJobRace));
+    missing.extend([WriteKind::Upsert, WriteKind::SetOther, WriteKind::Delete].map(Goal::RestoreRace));
+    missing.extend(RACE_DISRUPTIONS.map(Goal::DisruptedRestoreRace));
     missing.extend(OUTCOMES.map(Goal::Write));
     for (check, user) in Check::all() {
         missing.extend(DISRUPTIONS.map(|disruption| Goal::Check(check, user, disruption)));

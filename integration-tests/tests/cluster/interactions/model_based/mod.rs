@@ -2,8 +2,8 @@
 //!
 //! A run writes to one collection of a three-node cluster. It also backs up, restores, deletes and undeletes the
 //! collection, reshards, and kills processes during these operations. After each step, it compares the cluster with a
-//! reference model, both with and without a namespace. Jobs by filter stay unfinished over several steps, so that they
-//! race against the writes of these steps.
+//! reference model, both with and without a namespace. Jobs by filter and restores stay unfinished over several steps,
+//! so that they race against writes.
 //!
 //! Operations run one at a time, and are retried until they succeed, so the model has only one possible state. The
 //! chaos tests cover concurrent clients. A seed repeats the steps, but not their timing.
@@ -16,6 +16,7 @@ mod model;
 mod nodes;
 mod random;
 mod report;
+mod restores;
 mod run;
 mod script;
 mod step;
@@ -65,6 +66,10 @@ async fn run_steps(run: &mut Run, nodes: &mut Nodes, seed: u64, random_steps: us
     }
     let mut rng = generator(seed, 0);
     for _ in 0..random_steps {
+        let step = random::step(&mut rng, &run.model);
+        run.step(nodes, step).await?;
+    }
+    while run.model.interrupted_restore.is_some() {
         let step = random::step(&mut rng, &run.model);
         run.step(nodes, step).await?;
     }

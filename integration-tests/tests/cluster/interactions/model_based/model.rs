@@ -17,6 +17,8 @@ pub(super) struct Model {
     pub(super) backups: VecDeque<Backup>,
     /// The jobs that `live` already reflects, but the cluster's reads may not.
     pub(super) jobs: UnfinishedJobs,
+    /// The position of the backup whose restore is unfinished. `live` is `None` meanwhile.
+    pub(super) interrupted_restore: Option<usize>,
 }
 
 #[derive(Debug)]

@@ -18,8 +18,12 @@ pub(super) fn step(rng: &mut StdRng, model: &Model) -> Step {
     let operation = match (&model.live, rng.random_range(0..100)) {
         (Some(_), 0..4) | (None, 0..20) => Operation::Reshard(rng.random_range(1..=MAX_GROUPS)),
         (Some(_), 4..6) | (None, 20..30) => Operation::Settle,
-        (None, 30..65) => Operation::Undelete(rng.random_range(0..model.deleted.len())),
-        (None, _) => Operation::Restore(rng.random_range(0..model.backups.len())),
+        (None, _) if model.interrupted_restore.is_some() => {
+            let backup = &model.backups[model.interrupted_restore.unwrap_or_default()];
+            Operation::ResumeRestore(write(rng, &backup.collection))
+        }
+        (None, 30..55) => Operation::Undelete(rng.random_range(0..model.deleted.len())),
+        (None, _) => restore(rng, model),
         (Some(collection), _) if !model.jobs.is_empty() => operation_during_jobs(rng, collection),
         (Some(_), 16..24) => Operation::QueueJob(job(rng)),
         (Some(_), 6..11) => Operation::BackUp,
@@ -32,16 +36,30 @@ pub(super) fn step(rng: &mut StdRng, model: &Model) -> Step {
     }
 }
 
+fn restore(rng: &mut StdRng, model: &Model) -> Operation {
+    let position = rng.random_range(0..model.backups.len());
+    let has_images = !model.backups[position].collection.images.is_empty();
+    if has_images && rng.random_bool(0.5) {
+        Operation::InterruptRestore(position)
+    } else {
+        Operation::Restore(position)
+    }
+}
+
 fn kill(rng: &mut StdRng, operation: Operation) -> Option<Kill> {
     let (probability, max_delay_millis) = match operation {
-        Operation::Settle => return None,
+        Operation::Settle | Operation::InterruptRestore(_) => return None,
+        Operation::ResumeRestore(_) => (0.5, 500),
         Operation::Write(_) | Operation::Rename { .. } => (0.04, 40),
         Operation::DeleteCollection | Operation::Undelete(_) => (0.2, 40),
         Operation::QueueJob(_) | Operation::ReleaseJobs | Operation::AwaitJobs => (0.3, 100),
         Operation::Hide(_) | Operation::BackUp | Operation::Restore(_) | Operation::Reshard(_) => (0.25, 500),
     };
     // A command must survive the loss of a node, but may give up while the whole cluster is unreachable.
-    let is_command = matches!(operation, Operation::BackUp | Operation::Restore(_));
+    let is_command = matches!(
+        operation,
+        Operation::BackUp | Operation::Restore(_) | Operation::ResumeRestore(_)
+    );
     let victim = match rng.random_range(0..5) {
         0 if !is_command => Victim::AllNodes,
         1 if !is_command => Victim::Coordinator,

@@ -14,6 +14,7 @@ use super::coverage::{Disruption, Goal};
 use super::model::{Backup, Collection, Model};
 use super::nodes::{INITIAL_GROUPS, Nodes};
 use super::report::Report;
+use super::restores::{self, restore_command};
 use super::step::{Id, Operation, Outcome, Step, User, Victim, Write};
 use crate::interactions::{empty_decisions, events, group_duplicates};
 
@@ -70,6 +71,13 @@ impl Run {
             self.settle(nodes).await?;
         }
 
+        if self.model.interrupted_restore.is_some() || matches!(step.operation, Operation::ResumeRestore(_)) {
+            let goals = self.disruptions.iter().copied().map(Goal::DisruptedRestoreRace);
+            self.report.reached_goals.extend(goals);
+        }
+        if self.model.interrupted_restore.is_some() {
+            return Ok(());
+        }
         if self.model.live.is_none() {
             return self.check_deleted_collections().await;
         }
@@ -103,6 +111,11 @@ impl Run {
             }
             Operation::BackUp => self.back_up().await,
             Operation::Restore(position) => self.restore(position).await,
+            Operation::InterruptRestore(position) => {
+                self.model.interrupted_restore = Some(position);
+                restores::interrupt(&self.api, &self.model.backups[position].id).await
+            }
+            Operation::ResumeRestore(write) => self.resume_restore(write).await,
             Operation::DeleteCollection => self.delete_collection().await,
             Operation::Undelete(position) => self.undelete(position).await,
             Operation::Reshard(groups) => {
@@ -114,9 +127,14 @@ impl Run {
     }
 
     async fn write(&mut self, write: Write) -> Result<()> {
+        let outcome = self.api.write(write).await?;
+        self.check_write(write, outcome)
+    }
+
+    /// Applies a write to the model, and compares the cluster's response with the model's.
+    fn check_write(&mut self, write: Write, mut outcome: Outcome) -> Result<()> {
         let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
         let expected = collection.write(write);
-        let mut outcome = self.api.write(write).await?;
         // A delete also counts an expired image that the cluster has not deleted yet.
         if outcome == Outcome::Deleted && collection.expired.remove(write.id) {
             outcome = Outcome::NotFound;
@@ -169,14 +187,26 @@ impl Run {
 
     async fn restore(&mut self, position: usize) -> Result<()> {
         let backup = &self.model.backups[position];
-        self.api
-            .run_command(&format!("restore --from backups --backup {}", backup.id))
-            .await?;
+        self.api.run_command(&restore_command(&backup.id)).await?;
         self.model.live = Some(backup.collection.clone());
         if backup.is_incremental {
             self.disruptions.push(Disruption::IncrementalRestore);
         }
         Ok(())
+    }
+
+    async fn resume_restore(&mut self, write: Write) -> Result<()> {
+        let position = self.model.interrupted_restore.take().context("no restore to resume")?;
+        let backup = &self.model.backups[position];
+        let raced = restores::resume(&self.api, &backup.id, write).await?;
+
+        let is_in_backup =
+            backup.collection.images.contains_key(write.id) || backup.collection.versions.contains_key(write.id);
+        if raced.was_refused && is_in_backup {
+            self.report.reached_goals.insert(Goal::RestoreRace(write.change.into()));
+        }
+        self.model.live = Some(backup.collection.clone());
+        self.check_write(write, raced.outcome)
     }
 
     async fn delete_collection(&mut self) -> Result<()> {

@@ -12,6 +12,7 @@ pub(super) fn steps() -> Vec<Step> {
         .map(Step::from)
         .chain(disruptions())
         .chain(job_races())
+        .chain(restore_races())
         .collect()
 }
 
@@ -115,6 +116,35 @@ fn job_races() -> Vec<Step> {
     steps
 }
 
+/// Races three writes against interrupted restores: one revives a tombstone's ID, one updates an image, and one deletes
+/// an image. Processes are killed and slots move while the restores are unfinished.
+fn restore_races() -> Vec<Step> {
+    let races: [(Write, usize, Victim); 3] = [
+        (versioned_write(User::Seller, "a/4", 9, upsert(0)), 3, Victim::AllNodes),
+        (
+            operator_write(FRAMES[1], Change::SetTitle(TITLES[1])),
+            2,
+            Victim::Coordinator,
+        ),
+        (operator_write(FRAMES[0], Change::Delete), 2, Victim::Node(2)),
+    ];
+
+    let mut steps = Vec::new();
+    for (write, groups, victim) in races {
+        steps.extend([
+            Operation::DeleteCollection.into(),
+            Operation::InterruptRestore(0).into(),
+            with_kill(Operation::Reshard(groups), victim),
+        ]);
+        // In the last race, the node stays down.
+        if !matches!(victim, Victim::Node(_)) {
+            steps.push(Operation::Settle.into());
+        }
+        steps.push(Operation::ResumeRestore(write).into());
+    }
+    steps
+}
+
 fn values(file: usize) -> Values {
     Values {
         file,
@@ -136,21 +166,29 @@ fn upsert_with_embedding(file: usize) -> Change {
 }
 
 fn write(id: Id, change: Change) -> Operation {
-    Operation::Write(Write {
+    Operation::Write(operator_write(id, change))
+}
+
+fn operator_write(id: Id, change: Change) -> Write {
+    Write {
         user: User::Operator,
         id,
         external_version: None,
         change,
-    })
+    }
 }
 
 fn seller_write(id: Id, version: u64, change: Change) -> Operation {
-    Operation::Write(Write {
-        user: User::Seller,
+    Operation::Write(versioned_write(User::Seller, id, version, change))
+}
+
+fn versioned_write(user: User, id: Id, version: u64, change: Change) -> Write {
+    Write {
+        user,
         id,
         external_version: Some(version),
         change,
-    })
+    }
 }
 
 fn with_kill(operation: Operation, victim: Victim) -> Step {

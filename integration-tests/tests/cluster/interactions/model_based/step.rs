@@ -96,6 +96,8 @@ pub(super) enum Outcome {
     Stale,
     NotFound,
     Denied,
+    /// A restore into the collection is unfinished.
+    Refused,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -120,6 +122,10 @@ pub(super) enum Operation {
     Undelete(usize),
     /// Restores the backup at this position, counted from the newest.
     Restore(usize),
+    /// Like `Restore`, but leaves the restore unfinished.
+    InterruptRestore(usize),
+    /// Finishes the interrupted restore, while a client keeps sending this write.
+    ResumeRestore(Write),
     /// Sets the number of shard groups. The slots move during the following steps.
     Reshard(usize),
     /// Waits until all nodes run, no slots move, and all replicas are identical.
