@@ -23,7 +23,6 @@ pub use backlog::FrameCounts;
 use capture::Capture;
 pub use options::CameraOptions;
 pub(crate) use source::Camera;
-use tls::TlsSettings;
 use upload::FrameUploader;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,17 +42,14 @@ pub(crate) async fn run(
     let rtsp_help = Ffmpeg::read_rtsp_help()
         .await
         .map_err(|reason| SyncError::Failed(format!("camera {} {reason}", camera.name)))?;
-    let tls = TlsSettings::new(&camera.url, &options.camera, &rtsp_help)?;
-    if let Some(warning) = tls.warning {
-        observer.note(warning);
-    }
+    let rtsp_options = tls::rtsp_options(&camera.url, &options.camera, &rtsp_help)?;
 
     let uploader = FrameUploader::new(client.connect().await?, &camera.name, options, observer).await?;
     let backlog = Backlog::new(options.camera.backlog.into());
     let capture = Capture {
         camera,
         ffmpeg,
-        rtsp_options: &tls.rtsp_options,
+        rtsp_options: &rtsp_options,
         stall_timeout: options.camera.stall_timeout,
         backlog: &backlog,
         observer,
