@@ -14,6 +14,7 @@ use crate::commands::{
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print_line};
+use crate::secret_urls::without_secrets;
 use crate::{backup, demo, eval, help, processes, runtime_library};
 
 /// Omma is an image search engine. Search by text, by example image, or by part of an image.
@@ -62,14 +63,14 @@ impl Cli {
     }
 }
 
-/// Removes the credentials of URLs from `error`, which may quote any of the `arguments`.
+/// Removes the secrets of URLs from `error`, which may quote any of the `arguments`.
 ///
-/// An error cannot be edited, so this function parses the arguments again, without the credentials.
+/// An error cannot be edited, so this function parses the arguments again, without the secrets.
 fn hide_passwords(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     let mut public_arguments = arguments.to_vec();
     for argument in &mut public_arguments {
         if let Some(text) = argument.to_str() {
-            *argument = without_credentials(text).into();
+            *argument = without_secrets(text).into();
         }
     }
     if public_arguments == arguments {
@@ -79,19 +80,11 @@ fn hide_passwords(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     let command = help::extend(Cli::command());
     match command.try_get_matches_from(public_arguments) {
         Err(public_error) => public_error,
-        Ok(_) => clap::Error::raw(error.kind(), "a URL must not contain a user name or password here\n"),
+        Ok(_) => clap::Error::raw(
+            error.kind(),
+            "a URL must not contain a user name, a password or parameters here\n",
+        ),
     }
-}
-
-/// Removes everything between the first `://` and the last `@`. A URL parser would not do, because a password with an
-/// unescaped `#` or `/` makes the URL invalid.
-fn without_credentials(argument: &str) -> String {
-    if let Some((scheme, rest)) = argument.split_once("://")
-        && let Some((_credentials, address)) = rest.rsplit_once('@')
-    {
-        return format!("{scheme}://{address}");
-    }
-    argument.to_owned()
 }
 
 /// Points to `--collection` if `error` is about a surplus positional argument, as in `omma collection show shop`.
@@ -434,11 +427,13 @@ mod tests {
             &["omma", "serve", "rtsp://user:secret@camera/live"][..],
             &["omma", "serve", "--originals=door=rtsp://user:secret@camera/live?a=b"],
             &["omma", "status", "https://user:secret@camera/live"],
+            &["omma", "serve", "rtsp://camera/live?password=secret"],
+            &["omma", "serve", "rtsp://camera/user=admin_password=secret"],
             &["omma", "rtsp://user:secret@camera/live"],
             &["omma", "serve", "rtsp://user:#/?@secret@camera/live"],
         ] {
             let message = Cli::from_args(arguments).unwrap_err().to_string();
-            assert!(message.contains("://camera/live"), "{message}");
+            assert!(message.contains("://camera"), "{message}");
             assert!(!message.contains("secret"), "{message}");
         }
     }

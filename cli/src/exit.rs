@@ -8,6 +8,7 @@ use omma_client::{ClientError, Origin};
 use omma_sync::{SyncError, is_unavailable};
 use tonic::Code;
 
+use crate::secret_urls::hide_in_message;
 use crate::store::StoreError;
 
 /// Printed at the end of `omma --help`.
@@ -123,8 +124,9 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 /// Prints `error` unless it has already been reported, and returns its exit code.
 pub(crate) fn report_error(error: &CliError) -> u8 {
     if !matches!(error, CliError::OutputClosed | CliError::Incomplete(_)) {
+        let message = hide_in_message(error.to_string(), std::env::args_os());
         // If standard error is closed, there is nowhere left to report to.
-        let _ = writeln!(std::io::stderr(), "omma: {error}");
+        let _ = writeln!(std::io::stderr(), "omma: {message}");
     }
     error.exit_code()
 }

@@ -22,6 +22,7 @@ mod processes;
 mod progress;
 mod runtime_library;
 mod samples;
+mod secret_urls;
 mod sheet;
 mod table;
 

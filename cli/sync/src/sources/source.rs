@@ -251,10 +251,10 @@ fn parse_urls(text: &str) -> Result<Vec<String>, String> {
         if is_url(Path::new(line)) {
             Ok(line.to_owned())
         } else {
+            // Do not quote the line, which may be the URL of a camera, with its password.
             Err(format!(
-                "line {}: {:?} is not a URL that begins with http:// or https://",
-                index + 1,
-                without_password(line)
+                "line {} is not a URL that begins with http:// or https://",
+                index + 1
             ))
         }
     };
