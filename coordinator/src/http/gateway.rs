@@ -213,6 +213,27 @@ impl Gateway {
         self.run_parser(client, bytes, parse).await?
     }
 
+    /// Calls an RPC other than that of the request's route, with the credentials in `headers`.
+    pub(super) async fn unary_rpc<Req, Res>(
+        &self,
+        rpc: &'static str,
+        headers: &HeaderMap,
+        connection: Option<ConnectInfo>,
+        message: Req,
+    ) -> Result<Res, RestError>
+    where
+        Req: Message + Send + Sync + 'static,
+        Res: Message + Default + Send + Sync + 'static,
+    {
+        let request = grpc_request(message, headers, connection);
+        let codec = ProstCodec::<Req, Res>::default();
+        let mut client = grpc_client(self.services.clone());
+        Ok(client
+            .unary(request, PathAndQuery::from_static(rpc), codec)
+            .await?
+            .into_inner())
+    }
+
     /// Starts a bidirectional streaming RPC. `messages` is polled only after the caller has been authorized.
     pub(super) async fn stream_rpc<Req, Res>(
         &self,

@@ -34,6 +34,7 @@ mod tests;
 pub(crate) mod update;
 mod versions;
 mod web_ui;
+mod whole_file;
 
 pub(crate) use endpoint::{Endpoint, Route};
 pub(crate) use gateway::Gateway;

@@ -20,6 +20,7 @@ use super::error::RestError;
 use super::gateway::{Gateway, RestCall};
 use super::request::RestRequest;
 use super::response::RestResult;
+use super::whole_file::FileParts;
 use crate::access::ClientId;
 use crate::cluster_map::ClusterMap;
 use crate::originals::Originals;
@@ -116,7 +117,9 @@ async fn serve_rendition(call: RestCall) -> RestResult {
 
 async fn serve_download(call: RestCall) -> RestResult {
     let reader = OriginalReader::new(&call);
+    let parts = FileParts::new(&call);
     let image = get_image(call).await?;
+    parts.check_all_pages(&image).await?;
 
     let permit = reserve_download(&reader.gateway, reader.client)?;
     let open = move |originals: &dyn Originals, collection: &str| originals.open(collection, &image);

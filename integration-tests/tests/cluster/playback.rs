@@ -73,7 +73,8 @@ async fn a_hit_is_played_at_its_time_for_those_who_may_read_it() -> Result<()> {
     check_commands(&home, &admin.key, &folder)?;
     check_access(&http, &admin.key, &outsider.key, &std::fs::read(&clip)?).await?;
     crate::web_ui::player::check(&http, &admin.key, &clip).await?;
-    check_forged_frame(&home, &http, &admin.key).await
+    check_forged_frame(&home, &http, &admin.key).await?;
+    check_deleted_parts(&home, &http, &admin.key, &folder).await
 }
 
 fn check_commands(home: &Home, key: &str, folder: &Path) -> Result<()> {
@@ -139,5 +140,30 @@ async fn check_forged_frame(home: &Home, http: &str, key: &str) -> Result<()> {
 
     let (_, body) = fetch(http, key, "photos/images/mine/lossless.mkv%23t=0.0/playback").await?;
     ensure!(String::from_utf8(body)?.contains("no original is available"));
+    Ok(())
+}
+
+/// Checks that a deleted page or frame cannot be obtained through the rest of its file.
+async fn check_deleted_parts(home: &Home, http: &str, key: &str, folder: &Path) -> Result<()> {
+    let omma = Omma::builder(&home.endpoint).api_key(key).connect().await?;
+    for (deleted, route) in [
+        ("report.pdf", "report.pdf%23page=2/download"),
+        ("report.pdf#page=2", "report.pdf/download"),
+        ("clip.webm#t=0.0", "clip.webm%23t=5.0/playback"),
+        ("clip.webm#t=10.0", "clip.webm%23t=5.0/playback-ticket"),
+        ("clip.webm#t=15.0", "clip.webm%23t=5.0/playback"),
+    ] {
+        let path = format!("photos/images/{route}");
+        let (head, _) = fetch(http, key, &path).await?;
+        ensure!(head.contains(" 200 "), "{route}: {head}");
+
+        ensure!(omma.delete_images("photos", vec![deleted.to_owned()]).await? == 1);
+        let (_, body) = fetch(http, key, &path).await?;
+        ensure!(String::from_utf8_lossy(&body).contains("were deleted"), "{deleted}");
+        home.expect_success(
+            &format!("index {} -c photos --api-key {key}", folder.display()),
+            "1 new",
+        )?;
+    }
     Ok(())
 }

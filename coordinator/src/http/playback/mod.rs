@@ -25,6 +25,7 @@ use super::gateway::RestCall;
 use super::originals::{OriginalReader, get_image, reserve_download, stream_chunks};
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
+use super::whole_file::FileParts;
 use crate::originals::OriginalVideo;
 
 const CHUNK_BYTES: usize = 64 << 10;
@@ -117,13 +118,16 @@ async fn serve_video(mut call: RestCall) -> RestResult {
 /// Fetches the frame with the caller's credentials, and opens its video.
 async fn open_video(call: RestCall) -> Result<(pb::Image, Box<dyn OriginalVideo>), RestError> {
     let reader = OriginalReader::new(&call);
+    let parts = FileParts::new(&call);
     let image = get_image(call).await?;
 
     let opened = reader.read(&reader.gateway.limiters.video_opens, move |originals, collection| {
         let video = originals.open_video(collection, &image)?;
         Ok((image, video))
     });
-    Ok(opened.await?)
+    let (image, video) = opened.await?;
+    parts.check_all_frames(&image).await?;
+    Ok((image, video))
 }
 
 /// Identifies the frame in the request's path. Neither a collection's name nor an ID can contain a newline.

@@ -1,10 +1,12 @@
 //! Turns a video file into images: its sampled frames, with their times, subtitles and the video's metadata.
 
 use std::path::Path;
+use std::time::Duration;
 
 use omma_client::attributes::{float, integer, string};
+use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::{WARNINGS, from_json};
-use omma_common::frames::{END_SECOND, PAGE, SUBTITLES};
+use omma_common::frames::{DURATION, END_SECOND, PAGE, SUBTITLES};
 use omma_decode::FileMetadata;
 
 use super::decoder::{DecodeError, Decoder, Frame};
@@ -34,6 +36,8 @@ pub(crate) struct VideoFile {
     /// The decoder stays one frame ahead, because a frame ends where the next one begins.
     upcoming: Result<Option<Frame>, DecodeError>,
     frame_count: i64,
+    /// The length that the file declares, or zero.
+    duration: Duration,
 }
 
 impl VideoFile {
@@ -61,7 +65,9 @@ impl VideoFile {
             file_digest_attribute(digest),
         ]);
 
+        let seconds = FileAttributesView(&file_metadata).float(DURATION).unwrap_or_default();
         Ok(Self {
+            duration: Duration::try_from_secs_f64(seconds).unwrap_or_default(),
             id: file.id.clone(),
             decoder,
             subtitles,
@@ -87,7 +93,13 @@ impl VideoFile {
             Ok(Some(next)) => Some(next.position),
             _ => None,
         };
-        let end = next_position.unwrap_or(self.decoder.decoded_until);
+        let end = match (next_position, &self.upcoming) {
+            (Some(position), _) => position,
+            // The last picture stays on screen until the sound ends. A server can tell from this end that it has the
+            // last frame.
+            (None, Ok(_)) => self.decoder.decoded_until.max(self.duration),
+            (None, Err(_)) => self.decoder.decoded_until,
+        };
         let text = self.subtitles.take_text(frame.position, next_position);
 
         let mut file_metadata = self.file_metadata.clone();
