@@ -103,13 +103,41 @@ pub(crate) fn parse_folder(folder: &str) -> Result<PathBuf, String> {
     }
 }
 
-/// Prints the path of each image's original file, one per line and without repetitions. `suffixes` maps the IDs of
-/// some images to text that is appended to their paths.
+/// The byte that ends each path in the output of `--paths`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PathSeparator {
+    Newline,
+    Null,
+}
+
+impl PathSeparator {
+    pub(crate) fn from_null_flag(is_set: bool) -> Self {
+        if is_set { Self::Null } else { Self::Newline }
+    }
+
+    /// Returns the output for `path`. A line cannot hold a control character, which a program could take for the end of
+    /// the path, and a terminal for a command.
+    fn format(self, path: &Path) -> Option<Vec<u8>> {
+        let bytes = path.as_os_str().as_encoded_bytes();
+        match self {
+            Self::Null => Some([bytes, b"\0"].concat()),
+            Self::Newline if path.to_string_lossy().contains(char::is_control) => None,
+            Self::Newline => Some([bytes, b"\n"].concat()),
+        }
+    }
+}
+
+/// Prints the path of each image's original file, without repetitions. `suffixes` maps the IDs of some images to text
+/// that is appended to their paths.
+///
+/// # Errors
+/// With [`PathSeparator::Newline`], fails after printing the other paths if a path contains a control character.
 pub(crate) async fn print_paths(
     omma: &Omma,
     collection: &str,
     ids: Vec<String>,
     suffixes: &HashMap<String, String>,
+    separator: PathSeparator,
 ) -> Result<(), CliError> {
     let collection_info = omma.get_collection(collection).await?;
     let mut images = Vec::new();
@@ -131,12 +159,7 @@ pub(crate) async fn print_paths(
         }
     }
 
-    // `None` means that the file is missing or has changed. Also skip paths that contain a newline, because a program
-    // that reads the output would see two paths.
-    paths.retain(|path| {
-        path.as_ref()
-            .is_some_and(|path| !path.as_os_str().as_encoded_bytes().contains(&b'\n'))
-    });
+    let paths: Vec<PathBuf> = paths.into_iter().flatten().collect();
     if paths.len() < ids.len() {
         print_note(format!(
             "omma: skipped {} whose file is missing or has changed",
@@ -146,13 +169,20 @@ pub(crate) async fn print_paths(
 
     let mut printed_paths = std::collections::HashSet::new();
     let mut out = std::io::stdout().lock();
-    for path in paths.iter().flatten() {
-        let is_new = printed_paths.insert(path);
-        if !is_new {
-            continue;
+    let mut unprintable_paths = Vec::new();
+    for path in paths.iter().filter(|path| printed_paths.insert(*path)) {
+        match separator.format(path) {
+            Some(bytes) => out.write_all(&bytes).map_err(CliError::from_stdout_error)?,
+            None => unprintable_paths.push(path),
         }
-        out.write_all(&[path.as_os_str().as_encoded_bytes(), b"\n"].concat())
-            .map_err(CliError::from_stdout_error)?;
     }
-    Ok(())
+    out.flush().map_err(CliError::from_stdout_error)?;
+
+    match unprintable_paths.first() {
+        None => Ok(()),
+        Some(example) => Err(CliError::Failed(format!(
+            "skipped {} with control characters, such as {example:?}: add --null to print all paths",
+            format_count(unprintable_paths.len() as u64, "path", "paths")
+        ))),
+    }
 }

@@ -13,7 +13,7 @@ use super::search::parse_order_by;
 use super::{Context, missing_counts};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::originals::print_paths;
+use crate::originals::{PathSeparator, print_paths};
 use crate::output::print_note;
 use crate::table::{Column, Table};
 
@@ -46,6 +46,9 @@ pub(crate) struct ListArgs {
     /// Print only file paths, one per line. The folder must have been indexed from this machine.
     #[arg(long, conflicts_with = "json")]
     paths: bool,
+    /// With --paths, end each path with a NUL byte instead of a newline, as `xargs -0` expects.
+    #[arg(long, requires = "paths")]
+    null: bool,
     /// Maximum number of images to list, or 0 for all.
     #[arg(short = 'n', long, value_name = "IMAGES", default_value_t = 100)]
     limit: usize,
@@ -130,7 +133,14 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
 
     if args.paths {
         let ids = images.into_iter().map(|image| image.id).collect();
-        print_paths(&omma, collection, ids, &Default::default()).await?;
+        print_paths(
+            &omma,
+            collection,
+            ids,
+            &Default::default(),
+            PathSeparator::from_null_flag(args.null),
+        )
+        .await?;
     } else {
         let order = options.order.unwrap_or_default();
         context.output.print_result(

@@ -26,8 +26,10 @@ pub use self::verified_file::VerifiedFile;
 pub use self::video::{VerifiedVideo, VideoVerifier};
 use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
-use crate::ids::{page_index, source_file_id};
+use crate::ids::{page_index, shortened_id_prefix, source_file_id};
+use crate::sources::listing::{FileSelection, list_folder};
 use crate::sources::prepare::ImageSizeLimits;
+use crate::state::state_files::indexed_folders;
 
 /// The maximum size of an original file.
 const MAX_FILE_BYTES: u64 = 512 << 20;
@@ -154,16 +156,43 @@ pub fn find_paths(collection: &Collection, images: &[Image]) -> Result<Vec<Optio
         )
     };
 
+    let shortened_paths = paths_of_shortened_ids(collection, images);
+
     // Cache the digests, because all frames of a video share one file.
     let mut digests = HashMap::new();
     let find_path = |image: &Image| {
         let digest = Some(original_digest(image)?);
+        let file_id = source_file_id(&image.id);
         folders
-            .paths_for_id(source_file_id(&image.id))
+            .paths_for_id(file_id)
             .into_iter()
+            .chain(shortened_paths.get(file_id).into_iter().flatten().cloned())
             .find(|path| *digests.entry(path.clone()).or_insert_with(|| hash(path)) == digest)
     };
     Ok(images.iter().map(find_path).collect())
+}
+
+/// Returns the possible paths of files by ID. A path that is too long or has invalid characters gets a shortened ID,
+/// which does not reveal it, so this lists each folder from which one of `images` may have got such an ID.
+fn paths_of_shortened_ids(collection: &Collection, images: &[Image]) -> HashMap<String, Vec<PathBuf>> {
+    let mut paths = HashMap::<_, Vec<_>>::new();
+    for (prefix, folder) in indexed_folders(collection) {
+        let id_prefix = shortened_id_prefix(&prefix);
+        if !images.iter().any(|image| image.id.starts_with(&id_prefix)) {
+            continue;
+        }
+
+        let selection = FileSelection {
+            prefix,
+            ..FileSelection::default()
+        };
+        for file in list_folder(&folder, &selection).all_files() {
+            if file.id.starts_with(&id_prefix) {
+                paths.entry(file.id).or_default().push(folder.join(file.name));
+            }
+        }
+    }
+    paths
 }
 
 #[cfg(test)]

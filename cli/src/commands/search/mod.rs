@@ -39,7 +39,7 @@ use super::hit_table::hit_table;
 use super::{Context, duplicates, model_advice, nothing_found};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::originals::print_paths;
+use crate::originals::{PathSeparator, print_paths};
 use crate::output::print_note;
 
 #[derive(Debug, Args)]
@@ -148,6 +148,9 @@ pub(crate) struct SearchArgs {
     /// The path of a video ends with the moment's start and end in seconds, as in cam2.mp4#t=94,118.
     #[arg(long, conflicts_with_all = ["copies", "json", "facets", "total", "explain"])]
     paths: bool,
+    /// With --paths, end each path with a NUL byte instead of a newline, as `xargs -0` expects.
+    #[arg(long, requires = "paths")]
+    null: bool,
     /// Show the parts of each hit's score, and the work of each step of the search.
     ///
     /// Boosts are listed in this order: --boost, --boost-value, --boost-recent, --boost-near.
@@ -277,7 +280,14 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if args.paths {
         let fragments = super::moments::media_fragments(&response.hits);
         let ids = response.hits.into_iter().map(|hit| hit.id).collect();
-        return print_paths(&omma, collection, ids, &fragments).await;
+        return print_paths(
+            &omma,
+            collection,
+            ids,
+            &fragments,
+            PathSeparator::from_null_flag(args.null),
+        )
+        .await;
     }
 
     if query.objects.is_some() && response.objects.is_empty() && page_token.is_empty() {
