@@ -3,9 +3,11 @@
 // Test helpers may panic.
 #![allow(clippy::unwrap_used)]
 
+mod absent;
 mod folders;
 mod model;
 mod owners;
+mod paths;
 mod proxies;
 mod remote;
 mod reruns;

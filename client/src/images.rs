@@ -75,6 +75,9 @@ pub struct ReadOptions {
     /// Return each image's rename token. To rename an image, send this opaque value with an upsert under the new ID,
     /// which then inherits the old image's client-supplied data. Only applies to batch reads.
     pub include_rename_token: bool,
+    /// Also return what the server remembers of missing and expired images: see [`Image::absence`]. Only applies to
+    /// batch reads.
+    pub include_absent: bool,
 }
 
 /// The result of an upsert or an update for one image.
@@ -182,6 +185,7 @@ impl Omma {
             collection: collection.to_owned(),
             ids,
             include_rename_token: options.include_rename_token,
+            include_absent: options.include_absent,
             include_embeddings: options.include_embeddings,
             include_thumbnail: options.include_thumbnail,
             consistency: options.consistency.into(),
@@ -226,6 +230,25 @@ impl Omma {
         let request = DeleteImagesRequest {
             ids: etags.keys().cloned().collect(),
             if_match: etags,
+            ..DeleteImagesRequest::default()
+        };
+        Ok(self.delete(collection, request).await?.deleted_count)
+    }
+
+    /// Like [`Omma::delete_if_unchanged`], for images whose files have disappeared and may return. For 30 days,
+    /// [`ReadOptions::include_absent`] returns their attributes and rename tokens.
+    ///
+    /// # Errors
+    /// Fails with `CollectionNotFound` if the collection does not exist.
+    pub async fn delete_as_missing(
+        &self,
+        collection: &str,
+        etags: BTreeMap<String, String>,
+    ) -> Result<u32, ClientError> {
+        let request = DeleteImagesRequest {
+            ids: etags.keys().cloned().collect(),
+            if_match: etags,
+            as_missing: true,
             ..DeleteImagesRequest::default()
         };
         Ok(self.delete(collection, request).await?.deleted_count)

@@ -51,7 +51,8 @@ pub const METADATA_DIGESTS: &str = "evidence.notes";
 pub const SIDECAR_DIGESTS: &str = "evidence.sidecar_notes";
 /// A marker that `omma index`, the command that uploads a folder, adds to a write. It says that the attributes come
 /// from the file system and from sidecars. The command can read them again, so the server need not preserve them when
-/// the image is renamed or embedded again. The marker is not stored.
+/// the image is renamed or embedded again. An upsert stores the marker, so that the image is remembered once it
+/// expires.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// Present if the image has an orientation tag that must be applied to display it upright.
 pub const HAS_ORIENTATION_TAG: &str = "evidence.upright";

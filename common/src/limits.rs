@@ -150,6 +150,8 @@ pub const MAX_EXTERNAL_VERSION: u64 = (1 << 63) - 1;
 pub const DEFAULT_TOMBSTONE_RETENTION: Duration = Duration::from_hours(7 * 24);
 /// The longest time for which a collection can keep the external version of a deleted image.
 pub const MAX_TOMBSTONE_RETENTION: Duration = Duration::from_hours(365 * 24);
+/// How long a collection remembers an image whose file is missing, so that it gets its attributes back if it returns.
+pub const MISSING_IMAGE_RETENTION: Duration = Duration::from_hours(30 * 24);
 /// The highest value of a query's `accuracy`, which scales the work of a search. This value selects an exact search.
 pub const EXACT_ACCURACY: f32 = 100.0;
 /// The maximum nesting depth of a filter.

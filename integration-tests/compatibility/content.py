@@ -93,6 +93,16 @@ def write_vectors(server):
     server.wait_for_log("checkpoint written")
 
 
+def write_absent_images(server):
+    """Leaves one image whose file is missing, and one that was indexed from a folder and has expired."""
+    server.run_cli("collection", "create", "--collection=absent", "--expiry-attribute=added")
+    from_folder = {"evidence.from_indexer": True}
+    upsert(server, "absent", [{**photo(0), "id": "expired", "file_attributes": from_folder}])
+    upsert(server, "absent", [{"id": "missing", "content": image_file(1), "attributes": {"color": "green"}}])
+    server.request("POST", "/v1/collections/absent/delete", {"ids": ["missing"], "as_missing": True})
+    server.wait_for_log("deleted expired images")
+
+
 def write_deleted_collection(server):
     server.run_cli("collection", "create", "--collection=deleted", "--index=hnsw", *VECTOR_SPACE)
     upsert(server, "deleted", [{"id": f"v{number}", "embedding": embedding(number)} for number in range(5)])
@@ -112,6 +122,7 @@ def write_initial_content(server):
     """Writes the content of the store, the checkpoints and the full backup."""
     write_photos(server)
     write_vectors(server)
+    write_absent_images(server)
     write_deleted_collection(server)
     force_compaction(server)
     # This update follows the compaction, so it is in the store's journal, but in no SSTable.

@@ -106,6 +106,8 @@ def record_content(server):
         recorder.record("GET", f"/v1/collections/{collection}", ignore=["uid", "create_time", "digest"])
     for collection in ("photos", "vectors"):
         recorder.record("GET", f"/v1/collections/{collection}/subscriptions", ignore=["create_time"])
+    absent = {"ids": ["expired", "missing"], "include_absent": True}
+    recorder.record("POST", "/v1/collections/absent/get", absent, ignore=["etag"])
     recorder.record("GET", f"{PHOTOS}/fields/tags/weights")
     recorder.record("GET", f"{VECTORS}/fields/ivf/weights")
 

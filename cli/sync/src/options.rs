@@ -62,13 +62,12 @@ pub struct Options {
     /// The previous path of this folder. Images that were indexed from there now belong to this folder.
     #[arg(long, value_name = "FOLDER")]
     pub moved_from: Option<PathBuf>,
-    /// Upload expired images again. In a collection with an expiry attribute, deleted images also count as expired.
+    /// Upload expired images again.
     #[arg(long)]
     pub include_expired: bool,
-    /// Delete images that this machine indexed from this folder, and whose files are now missing or excluded. If more
-    /// than half of the files are missing, the command deletes nothing and fails, unless you pass --prune=most.
-    /// --prune=all also deletes images from other folders. A folder or subfolder that has become empty is never pruned,
-    /// because it may be the mount point of an unmounted disk.
+    /// Delete images that this machine indexed from this folder, and whose files are now missing or excluded. A file
+    /// that returns within 30 days gets its attributes back. If more than half of the files are missing, the command
+    /// deletes nothing and fails, unless you pass --prune=most. --prune=all also deletes images from other folders.
     #[arg(long, value_name = "SCOPE", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
     pub prune: Option<PruneMode>,
     /// Keep running until Ctrl-C, and index files as they are added or changed. With --prune, also delete the images of

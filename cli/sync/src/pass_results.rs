@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use omma_client::ClientError;
-use omma_client::proto::WriteEffect;
+use omma_client::proto::{Image, WriteEffect};
 use omma_common::error::Reason;
 use tonic::Code;
 
@@ -38,13 +38,6 @@ pub struct ContainerOutcome {
 /// The reason why an image is kept although its file is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotPrunedReason {
-    /// The file's folder exists but contains no images, so its disk may be unmounted.
-    EmptyFolder,
-    /// The file may have been renamed, and the new file is not stored yet. The old image is needed until the new one
-    /// has inherited its attributes.
-    Renamed,
-    /// The image has attributes, and its file may have moved to a subfolder that was not listed.
-    PartialListing,
     /// The image has attributes that the remaining copies of its file lack.
     UniqueAttributes,
     /// Another folder has the same file under the same ID.
@@ -62,9 +55,14 @@ pub struct MissingImages {
     pub kept: BTreeMap<NotPrunedReason, Vec<String>>,
     /// The number of missing files in `ids` whose content does not exist under any other name in the folder.
     pub(crate) missing_without_copy_count: usize,
-    /// The IDs of missing files whose images have expired. Since the files may reappear, they stay in the sync state
-    /// until `--prune` removes them.
-    pub(crate) expired: Vec<String>,
+    /// The IDs and etags of the images that have expired, and whose files are missing.
+    pub(crate) expired: Vec<(String, String)>,
+    /// The IDs of the images whose content is indexed under another ID.
+    pub(crate) moved_ids: Vec<String>,
+    /// The etags of the images from which a renamed file has inherited everything in this pass, by ID.
+    pub(crate) renamed_etags: HashMap<String, String>,
+    /// With `--prune=all`: the etags of all images that had no file when the pass began, by ID.
+    pub(crate) etags_before_pass: HashMap<String, String>,
     /// The IDs of the images on which the `missing` file attribute is not set yet.
     pub(crate) ids_to_mark_missing: HashSet<String>,
 }
@@ -113,6 +111,10 @@ pub struct PassResults {
     pub unchanged_count: u64,
     /// Images that have expired, and were not stored again.
     pub expired: CountWithExample,
+    /// The IDs of the images that were sent with an expiry time in the past, so that the server remembers their expiry.
+    pub(crate) expired_ids: HashSet<String>,
+    /// For each new ID of a renamed file, the images from which it inherits, as they were read.
+    pub(crate) rename_sources: HashMap<String, Vec<Image>>,
     /// The total size of the uploaded image files.
     pub bytes_sent: u64,
     /// The IDs of the images that were downscaled before the upload.
@@ -169,6 +171,7 @@ impl PassResults {
         }
 
         match result {
+            Ok(_) if self.expired_ids.contains(&id) => self.expired.add(&id),
             Ok(WriteEffect::Unchanged) if self.reuploaded_ids.contains(&id) => self.reencoded_count += 1,
             Ok(WriteEffect::Unchanged | WriteEffect::Stale) => self.unchanged_count += 1,
             Ok(WriteEffect::Updated) if self.reencode_ids.contains(&id) => self.reencoded_count += 1,
@@ -193,6 +196,17 @@ impl PassResults {
             }
         }
         Ok(())
+    }
+
+    /// Records the images from which the file with this ID inherits, in place of those of an earlier attempt.
+    pub(crate) fn record_rename_sources(&mut self, id: &str, sources: &[Image]) {
+        self.rename_sources.remove(id);
+        for source in sources.iter().filter(|source| source.id != id) {
+            self.rename_sources.entry(id.to_owned()).or_default().push(Image {
+                rename_token: Vec::new(),
+                ..source.clone()
+            });
+        }
     }
 
     /// Returns the number of images that this pass created or changed.

@@ -52,10 +52,9 @@ pub(crate) struct FolderHistory {
     recently_removed: Vec<String>,
     /// Detects possible renames, and reports the old IDs whose update or deletion must be postponed.
     moves: MoveTracker,
-    /// Folders that were empty or unreadable in the previous listing. Their images are not pruned, because the files
-    /// may still exist, for example on an unmounted drive. When this list changes, the check for missing files must
-    /// run again.
-    uncertain_folders: Vec<String>,
+    /// The ID prefixes of the folders that were unreadable in the previous listing. Their images are not pruned,
+    /// because the files may still exist. When this list changes, the check for missing files must run again.
+    unknown_prefixes: Vec<String>,
     /// Whether the next pass must check for images whose files are missing.
     must_check_missing_files: bool,
     /// The IDs of files that were already reported as unsupported.
@@ -78,7 +77,7 @@ impl FolderHistory {
         self.listed_files = file_stats(&listing.inputs());
         self.listed_sidecars = sidecar_fingerprints(listing);
         self.processed_files = file_stats(inputs);
-        self.uncertain_folders = uncertain_folders(listing);
+        self.unknown_prefixes.clone_from(&listing.unknown_prefixes);
         self.reported_unsupported_ids = listing.unsupported_files.iter().map(|file| file.id.clone()).collect();
     }
 
@@ -107,7 +106,7 @@ impl FolderHistory {
             self.transient_failure_ids.remove(&id);
             self.must_check_missing_files = true;
         }
-        self.must_check_missing_files |= self.uncertain_folders != uncertain_folders(listing);
+        self.must_check_missing_files |= self.unknown_prefixes != listing.unknown_prefixes;
 
         self.recently_removed.extend(
             self.listed_files
@@ -117,7 +116,7 @@ impl FolderHistory {
         );
         listing.recently_removed.clone_from(&self.recently_removed);
         self.listed_files = listed_files;
-        self.uncertain_folders = uncertain_folders(listing);
+        self.unknown_prefixes.clone_from(&listing.unknown_prefixes);
         inputs
     }
 
@@ -167,11 +166,6 @@ impl FolderHistory {
             self.transient_failure_ids.insert(id.clone());
         }
     }
-}
-
-fn uncertain_folders(listing: &Listing) -> Vec<String> {
-    // `unknown_prefixes` holds the ID prefixes of the folders that could not be read.
-    [listing.empty_folders.as_slice(), &listing.unknown_prefixes].concat()
 }
 
 fn sidecar_fingerprints(listing: &Listing) -> HashMap<String, u64> {

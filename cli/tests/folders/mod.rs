@@ -56,37 +56,6 @@ async fn an_empty_folder_deletes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_missing_disk_below_the_folder_deletes_nothing() {
-    let fixture = Fixture::new().await;
-    fixture.folder("album/usb/2024");
-    for name in ["a.jpg", "b.jpg", "c.jpg", "usb/2024/d.jpg"] {
-        fixture.write(name, name);
-    }
-    fixture.run(&["index", "album"]).await;
-
-    std::fs::remove_dir_all(fixture.disk.path().join("album/usb")).unwrap();
-    fixture.folder("album/usb");
-    // Neither a hidden file nor a copy elsewhere proves that the disk is mounted.
-    fixture.write("usb/.DS_Store", "litter");
-    fixture.write("e.jpg", "usb/2024/d.jpg");
-    let output = run_to_completion(fixture.omma(&["index", "album", "--prune"])).await;
-    let stdout = text(&output.stdout);
-    assert_eq!(
-        fixture.ids(),
-        id_set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg", "usb/2024/d.jpg"]),
-        "{stdout}"
-    );
-    assert!(
-        stdout.contains("their folder exists but has no images: 1 image: usb/2024/d.jpg"),
-        "{stdout}"
-    );
-
-    std::fs::remove_dir_all(fixture.disk.path().join("album/usb")).unwrap();
-    fixture.run(&["index", "album", "--prune"]).await;
-    assert_eq!(fixture.ids(), id_set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg"]));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watched_folder_replaces_no_other_cameras_images() {
     let fixture = Fixture::new().await;
     fixture.write("IMG_1.jpg", "aaaa");
@@ -220,78 +189,6 @@ async fn new_file_does_not_inherit_attributes_from_a_reused_name() {
         people.push(fixture.attribute(id, "who").await);
     }
     assert_eq!(people, [json!("Ada"), Value::Null, json!("Bob"), json!("Cy")]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_image_that_has_expired_is_not_stored_again() {
-    let fixture = Fixture::new().await;
-    for name in ["a.jpg", "b.jpg", "c.jpg"] {
-        fixture.write(name, name);
-    }
-    let table = |wait_until: &str| {
-        let table = format!("id,until,taken\na.jpg,{wait_until},2001-01-01\nb.jpg,2100-01-01,2001-01-01\n");
-        std::fs::write(fixture.disk.path().join("table.csv"), table).unwrap();
-    };
-    fixture.run(&["index", "album"]).await;
-    table("2001-01-01");
-    fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
-
-    // Enable expiry after indexing, and simulate the server deleting an expired image.
-    fixture.server.state.lock().store.set_expiry("photos", "until");
-    fixture
-        .server
-        .state
-        .lock()
-        .store
-        .delete("photos", &["a.jpg".to_owned()])
-        .unwrap();
-    for _ in 0..3 {
-        let (report, code) = fixture.run(&["index", "album"]).await;
-        assert_eq!(
-            (select_fields(&report, &["created", "unchanged", "expired"]), code),
-            (json!([0, 2, 1]), Some(0)),
-            "{report}"
-        );
-    }
-
-    fixture.rename("album", "moved");
-    assert_eq!(fixture.run(&["index", "moved"]).await.0["expired"], 1);
-    fixture.rename("moved", "album");
-    let stdout = text(
-        &run_to_completion(fixture.omma(&["index", "album", "--attributes", "table.csv"]))
-            .await
-            .stdout,
-    );
-    assert!(
-        stdout.contains("expired or deleted, and not stored again: 1 image: a.jpg"),
-        "{stdout}"
-    );
-    fixture.rename("album/a.jpg", "album/d.jpg");
-    assert_eq!(fixture.run(&["index", "album"]).await.0["expired"], 1);
-
-    // With a later expiry time, the image is stored again.
-    fixture.rename("album/d.jpg", "album/a.jpg");
-    table("2100-01-01");
-    assert_eq!(
-        fixture.run(&["index", "album", "--attributes", "table.csv"]).await.0["created"],
-        1
-    );
-    fixture
-        .server
-        .state
-        .lock()
-        .store
-        .delete("photos", &["a.jpg".to_owned()])
-        .unwrap();
-    assert_eq!(
-        fixture.run(&["index", "album"]).await.0["expired"],
-        1,
-        "another client may have set an earlier time"
-    );
-    assert_eq!(
-        fixture.run(&["index", "album", "--include-expired"]).await.0["created"],
-        1
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -48,11 +48,15 @@ impl History {
     pub(super) fn apply_changes(&mut self, folders: &[Folder]) {
         self.intact
             .retain(|(folder, id, content)| folders[*folder].files.get(id) == Some(content));
+        // The images of an unplugged disk may be pruned, but must return with their labels.
+        let is_unplugged = |folder: usize, id: &str| folders[folder].usb == Usb::Unplugged && id.starts_with(USB);
+        self.intact.retain(|(folder, id, _)| !is_unplugged(*folder, id));
         // A rename cannot be tracked while part of the folder is unavailable.
         self.labeled.retain(|(number, content)| {
             let folder = &folders[*number];
             let is_intact = self.intact.iter().any(|file| (file.0, file.2) == (*number, *content));
-            is_intact || (folder.usb == Usb::Mounted && folder.files.values().any(|other| other == content))
+            let mut names = folder.files.iter().filter(|(_, other)| *other == content);
+            is_intact || names.any(|(id, _)| folder.usb == Usb::Mounted || is_unplugged(*number, id))
         });
     }
 
@@ -106,21 +110,15 @@ impl History {
         if !run.prune || run.output.contains("nothing was deleted") {
             return;
         }
-        let has_usb = folder.readable().any(|(id, _)| id.starts_with(USB));
-        let is_stored = |id: &str, content| self.images.get(id).is_some_and(|image| image.content == content);
         for (id, Image { content, .. }) in &self.images {
-            let is_pending_rename = folder.files.iter().any(|(new, other)| {
-                other == content && (!is_stored(new, *content) || !folder.readable().any(|(id, _)| id == new))
-            });
-            let may_stay = folder.files.contains_key(id)
-                || (id.starts_with(USB) && !has_usb)
-                || (folder.usb == Usb::Forbidden && run.output.contains("could not see"))
+            let is_unplugged = folder.usb == Usb::Unplugged && id.starts_with(USB);
+            let may_stay = (folder.files.contains_key(id) && !is_unplugged)
+                || (id.starts_with(USB) && folder.usb == Usb::Forbidden)
                 || (self
                     .images
                     .values()
                     .any(|copy| copy.content == *content && copy.label.is_none())
                     && run.output.contains("that other copies"))
-                || is_pending_rename
                 || self.is_seen_elsewhere(run.folder, id, *content);
             assert!(may_stay, "{id} was not deleted");
         }

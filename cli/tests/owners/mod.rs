@@ -245,7 +245,10 @@ async fn attributes_survive_a_move_to_an_unreadable_folder() {
     let private = fixture.folder("album/private");
     fixture.rename("album/a.jpg", "album/private/a.jpg");
     fixture.remove("plain.jpg");
-    for (mode, a) in [(0, "a.jpg"), (0o755, "private/a.jpg")] {
+    for (mode, ids) in [
+        (0, &["b.jpg", "c.jpg"][..]),
+        (0o755, &["b.jpg", "c.jpg", "private/a.jpg"]),
+    ] {
         std::fs::set_permissions(&private, PermissionsExt::from_mode(mode)).unwrap();
         let base_command = fixture.omma(&["index", "album", "--prune"]);
         let mut command = Command::new("env");
@@ -256,16 +259,17 @@ async fn attributes_survive_a_move_to_an_unreadable_folder() {
             .current_dir(fixture.disk.path());
         command.envs(base_command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         run_to_completion(command).await;
-        assert_eq!(
-            (fixture.ids(), fixture.attribute(a, "price").await),
-            (id_set(&[a, "b.jpg", "c.jpg"]), json!(7))
-        );
+        assert_eq!(fixture.ids(), id_set(ids));
     }
+    assert_eq!(fixture.attribute("private/a.jpg", "price").await, 7);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn edited_file_keeps_its_attributes_if_another_file_has_its_old_stamp() {
-    for (other, edited) in [("aaaaaaaa", "aaaaaaaaa"), ("mmmmmmmm", "zzzzzzzzz")] {
+async fn attributes_follow_the_content_and_not_the_stamp_or_a_similar_look() {
+    for (other, edited, prices) in [
+        ("aaaaaaaa", "aaaaaaaaa", json!([null, 7])),
+        ("mmmmmmmm", "zzzzzzzzz", json!([7, null])),
+    ] {
         let fixture = Fixture::new().await;
         let album = fixture.disk.path().join("album");
         fixture.write("a.jpg", "aaaaaaaa");
@@ -282,7 +286,12 @@ async fn edited_file_keeps_its_attributes_if_another_file_has_its_old_stamp() {
             .unwrap();
         fixture.write("a.jpg", edited);
         fixture.run(&["index", "album"]).await;
-        assert_eq!(fixture.attribute("a.jpg", "price").await, 7, "{other}");
+        let price = async |id| fixture.attribute(id, "price").await;
+        assert_eq!(
+            json!([price("a.jpg").await, price("other.jpg").await]),
+            prices,
+            "{other}"
+        );
     }
 }
 
@@ -367,38 +376,4 @@ async fn a_video_touches_only_its_own_frames() {
         "{report}"
     );
     assert_eq!(fixture.run(&["index", "other", "--replace"]).await.0["replaced"], 1);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expired_image_is_not_restored_after_its_file_was_temporarily_missing() {
-    let fixture = Fixture::new().await;
-    fixture.folder("album/usb");
-    for name in ["a.jpg", "usb/b.jpg"] {
-        fixture.write(name, name);
-    }
-    fixture.run(&["index", "album"]).await;
-    fixture.server.state.lock().store.set_expiry("photos", "until");
-    fixture
-        .server
-        .state
-        .lock()
-        .store
-        .delete("photos", &["usb/b.jpg".to_owned()])
-        .unwrap();
-
-    let created = async || fixture.run(&["index", "album"]).await.0["created"].clone();
-    fixture.run(&["index", "album", "--exclude", "usb"]).await;
-    assert_eq!(created().await, 0, "after --exclude");
-    // The last run considers the file deleted, and removes it from the record.
-    for (has_mount_point, flags, expected_created) in
-        [(true, &["--prune"][..], 0), (false, &[], 0), (false, &["--prune"], 1)]
-    {
-        fixture.rename("album/usb", "away");
-        if has_mount_point {
-            fixture.folder("album/usb");
-        }
-        fixture.run(&[&["index", "album"], flags].concat()).await;
-        fixture.rename("away", "album/usb");
-        assert_eq!(created().await, expected_created, "{has_mount_point} {flags:?}");
-    }
 }

@@ -172,7 +172,7 @@ async fn renamed_copies_of_an_image_keep_their_own_attributes() {
     let (report, code) = fixture.run(&["index", "album", "--prune"]).await;
     assert_eq!(
         (select_fields(&report, &["created", "deleted", "kept"]), code),
-        (json!([0, 0, 2]), Some(1)),
+        (json!([0, 2, 0]), Some(1)),
         "{report}"
     );
     assert!(

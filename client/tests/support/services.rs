@@ -416,7 +416,12 @@ impl ImageService for Shared {
         state.lookup_count += request.ids.len();
         let mut images = Vec::new();
         for id in &request.ids {
-            images.extend(state.store.image(&request.collection, id, request.include_embeddings)?);
+            images.extend(
+                match state.store.image(&request.collection, id, request.include_embeddings)? {
+                    None if request.include_absent => state.store.stored_or_absent_image(&request.collection, id),
+                    image => image,
+                },
+            );
         }
         Ok(Response::new(BatchGetImagesResponse {
             images,
@@ -435,12 +440,8 @@ impl ImageService for Shared {
         }
 
         let etag = |id: &str| {
-            state
-                .store
-                .image(&request.collection, id, false)
-                .ok()
-                .flatten()
-                .map(|image| image.etag)
+            let image = state.store.stored_or_absent_image(&request.collection, id);
+            image.map(|image| image.etag)
         };
         let is_unchanged = |id: &&String| {
             request
@@ -449,7 +450,12 @@ impl ImageService for Shared {
                 .is_none_or(|expected| etag(id).as_ref() == Some(expected))
         };
         let ids: Vec<_> = request.ids.iter().filter(is_unchanged).cloned().collect();
-        let deleted_count = state.store.delete(&request.collection, &ids)?;
+        let deleted_count = if request.as_missing {
+            let make_missing = |id: &String| state.store.make_absent(&request.collection, id, Absence::Missing);
+            ids.iter().map(make_missing).sum()
+        } else {
+            state.store.delete(&request.collection, &ids)?
+        };
 
         Ok(Response::new(DeleteImagesResponse {
             deleted_count,

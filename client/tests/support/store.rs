@@ -7,7 +7,7 @@ use omma_common::topk::TopK;
 use omma_common::vector::normalize;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
-    AttributeUpdate, AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image,
+    Absence, AttributeUpdate, AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image,
     ListImagesRequest, ListImagesResponse, NewImage, Query, VectorSpace, WriteEffect, new_image, query,
 };
 use tonic::Status;
@@ -58,6 +58,8 @@ impl StoredImage {
 #[derive(Debug, Default)]
 pub struct Store {
     collections: BTreeMap<String, (Collection, BTreeMap<String, StoredImage>)>,
+    /// What is remembered of missing and expired images, by collection and ID.
+    absent: HashMap<(String, String), Image>,
     aliases: HashMap<String, String>,
     effects: HashMap<String, WriteEffect>,
     next_uid: u64,
@@ -206,31 +208,36 @@ impl Store {
         };
 
         let etag = images.get(&image.id).map(StoredImage::etag).unwrap_or_default();
-        if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag {
+        let absent_key = (collection.to_owned(), image.id.clone());
+        let expects_absent_image = self
+            .absent
+            .get(&absent_key)
+            .is_some_and(|absent| absent.etag == image.if_match);
+        if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag && !expects_absent_image {
             return Err(ApiError::new(Reason::ImageChanged, "the image has changed"));
         }
 
+        self.absent.remove(&absent_key);
         images.insert(image.id, stored);
         self.effects.insert(key, effect);
         self.applied += 1;
         Ok(effect)
     }
 
-    /// Applies an attribute update. Only supports the updates that `omma index` sends, which have an ETag and replace
-    /// either all attributes or none.
+    /// Applies an attribute update. Does not support conditions.
     pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<WriteEffect, ApiError> {
-        assert!(update.remove_others || update.set.is_empty());
         let (_, images) = self
             .collections
             .get_mut(collection)
             .ok_or_else(|| collection_not_found(collection))?;
         let stored = images
             .get_mut(&update.id)
-            .filter(|stored| stored.etag() == update.if_match);
+            .filter(|stored| update.if_match.is_empty() || stored.etag() == update.if_match);
         let stored = stored.ok_or_else(|| ApiError::new(Reason::ImageChanged, "the image has changed"))?;
-        if update.remove_others {
-            stored.attributes = update.set;
-        }
+        stored
+            .attributes
+            .retain(|name, _| !update.remove_others && !update.remove.contains(name));
+        stored.attributes.extend(update.set);
 
         stored.merge_file_attributes(update.file_attributes);
         self.applied += 1;
@@ -300,7 +307,27 @@ impl Store {
             .get_mut(collection)
             .ok_or_else(|| collection_not_found(collection))?;
         self.applied += 1;
+        self.absent
+            .retain(|(name, id), _| name != collection || !ids.contains(id));
         Ok(ids.iter().filter(|id| images.remove(*id).is_some()).count() as u32)
+    }
+
+    /// Returns an image, or what is remembered of it.
+    pub fn stored_or_absent_image(&self, collection: &str, id: &str) -> Option<Image> {
+        let stored = self.image(collection, id, false).ok().flatten();
+        stored.or_else(|| self.absent.get(&(collection.to_owned(), id.to_owned())).cloned())
+    }
+
+    /// Deletes an image but remembers it, and returns the number of images that were stored.
+    pub fn make_absent(&mut self, collection: &str, id: &str, absence: Absence) -> u32 {
+        let Some(mut image) = self.stored_or_absent_image(collection, id) else {
+            return 0;
+        };
+        image.set_absence(absence);
+        image.etag.insert_str(0, "absent ");
+        let count = self.delete(collection, &[id.to_owned()]).unwrap();
+        self.absent.insert((collection.to_owned(), id.to_owned()), image);
+        count
     }
 
     pub fn count(&self) -> u64 {

@@ -7,10 +7,13 @@
 
 use std::collections::BTreeSet;
 
+use omma_proto::attributes::boolean;
+
 use super::built_in::FILE_ATTRIBUTES;
 use super::values::{self, Values};
 use crate::file_attributes::{
-    self, Attributes, FILE_DIGEST, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE, TAKEN_SOURCE,
+    self, Attributes, FILE_DIGEST, FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE,
+    TAKEN_SOURCE,
 };
 
 /// Attributes that describe one file or its location, and not what the image shows. A renamed image does not inherit them.
@@ -87,6 +90,17 @@ impl StoredFileAttributes {
                 self.supplied_names.insert(name);
             }
         }
+    }
+
+    /// Records that the image was uploaded by a client that indexes a folder.
+    pub fn mark_as_from_folder(&mut self) {
+        self.attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
+    }
+
+    /// Whether the image was uploaded by a client that indexes a folder, and that would upload it again if it were gone.
+    pub fn is_from_folder(&self) -> bool {
+        // The first release did not store the marker, but only `omma index` sent a file system ID.
+        self.attributes.contains_key(FROM_INDEXER) || self.attributes.contains_key(FILE_SYSTEM_ID)
     }
 
     /// Removes the GPS location, unless the collection's setting `keep_gps` is true.

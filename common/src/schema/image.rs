@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{GroupImage, RenameToken, UpsertRecord};
-use omma_proto::v1::{Collection, Embedding, Image, NewImage};
+use omma_proto::v1::{Absence, Collection, Embedding, Image, NewImage};
 use prost::Message;
 use prost_types::Timestamp;
 
@@ -70,6 +70,7 @@ impl ImageSelection {
             Vec::new()
         };
 
+        let is_stored = image.absence() == Absence::Unspecified;
         Image {
             id: image.id,
             attributes,
@@ -81,10 +82,11 @@ impl ImageSelection {
             thumbnail: values.get(&THUMBNAIL).map(|jpeg| jpeg.to_vec()).unwrap_or_default(),
             rename_token,
             content_digest: image.content_digest.to_vec(),
-            create_time: Some(micros_to_timestamp(image.create_micros)),
+            create_time: is_stored.then(|| micros_to_timestamp(image.create_micros)),
             etag: image.etag,
             external_version: image.external_version,
             needs_content: image.needs_content,
+            absence: image.absence,
         }
     }
 }

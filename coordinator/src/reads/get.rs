@@ -24,7 +24,7 @@ pub(crate) const BATCH_SIZE_WITHOUT_BLOBS: usize = 334;
 
 /// Reads one image with the values of `field_ids`. Fails if it does not exist, or if its group does not respond.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
-    read(reader, &[id.to_owned()], field_ids, None)
+    read(reader, &[id.to_owned()], &request_for(field_ids), None)
         .await?
         .pop()
         .ok_or_else(|| not_found(id))
@@ -79,13 +79,35 @@ pub(crate) async fn images(
     ids: &[String],
     field_ids: &[FieldId],
 ) -> Result<Vec<GroupImage>, ApiError> {
-    read(reader, ids, field_ids, reader.context.skipped_groups.as_deref()).await
+    read(
+        reader,
+        ids,
+        &request_for(field_ids),
+        reader.context.skipped_groups.as_deref(),
+    )
+    .await
+}
+
+/// Like [`images`], with the `field_ids` and `include_absent` of `template`. Fails if a group does not respond.
+pub(crate) async fn images_with_options(
+    reader: GroupReader<'_>,
+    ids: &[String],
+    template: &node::GetImagesRequest,
+) -> Result<Vec<GroupImage>, ApiError> {
+    read(reader, ids, template, None).await
+}
+
+fn request_for(field_ids: &[FieldId]) -> node::GetImagesRequest {
+    node::GetImagesRequest {
+        field_ids: field_ids.to_vec(),
+        ..Default::default()
+    }
 }
 
 async fn read(
     reader: GroupReader<'_>,
     ids: &[String],
-    field_ids: &[FieldId],
+    template: &node::GetImagesRequest,
     skipped: Option<&SkippedGroups>,
 ) -> Result<Vec<GroupImage>, ApiError> {
     let GroupReader {
@@ -101,10 +123,10 @@ async fn read(
                     let request = node::GetImagesRequest {
                         header: Some(collection.request_header(group)),
                         ids,
-                        field_ids: field_ids.to_vec(),
                         consistency: read_consistency.consistency as i32,
                         min_applied_index: read_consistency.min_applied_index(group),
                         client: context.client.0,
+                        ..template.clone()
                     };
                     read_group(reader, group, request, skipped)
                 }),

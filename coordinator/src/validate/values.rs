@@ -98,11 +98,12 @@ pub(crate) fn backup_image(
         }
     }
 
-    let has_image_data = !values.is_empty() || digest_len > 0 || image.create_time.is_some();
-    if image.is_tombstone && (has_image_data || image.external_version.is_none()) {
+    let is_absent_image = image.is_tombstone && digest_len > 0;
+    let has_image_data = !values.is_empty() || image.create_time.is_some();
+    if image.is_tombstone && !is_absent_image && (has_image_data || image.external_version.is_none()) {
         return Err(ApiError::invalid_field(
             format!("{path}.is_tombstone"),
-            "requires id and external_version, and allows no other field",
+            "requires content_digest, or else id and external_version and no other field",
         ));
     }
 
@@ -110,6 +111,7 @@ pub(crate) fn backup_image(
         id: image.id.clone(),
         external_version: image.external_version,
         is_tombstone: image.is_tombstone,
+        is_expired: is_absent_image && image.create_time.is_none(),
         values,
         content_digest: Bytes::copy_from_slice(&image.content_digest),
         create_micros: image.create_time.map_or(0, |time| timestamp_to_micros(time).max(0)),

@@ -131,6 +131,7 @@ fn field_attributes(message: &str, field: &FieldDescriptorProto, is_in_request: 
         "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),
         "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => Some("crate::json::is_default"),
         "attribute_types" | "languages" | "objects" | "synonyms" => Some("crate::json::is_default"),
+        "absence" => Some("crate::json::is_default"),
         "fields" if field_type == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_content" | "thumbnail" | "unknown_attributes" => {
             Some("crate::json::is_default")

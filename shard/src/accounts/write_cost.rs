@@ -45,7 +45,9 @@ pub(crate) fn estimate(
         Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
         Some(Command::DeleteEvents(events)) => EVENT_COST * (events.expired.len() + events.orphaned.len()),
-        Some(Command::ExpireTombstones(expired)) => TOMBSTONE_COST * expired.keys.len(),
+        Some(Command::ExpireTombstones(expired)) => {
+            TOMBSTONE_COST * (expired.keys.len() + expired.absent_image_keys.len())
+        }
         _ => 0,
     };
     COMMAND_COST + store_cost + command_bytes / KIB

@@ -10,6 +10,7 @@ use super::shard_api::{ApiResult, ShardApi};
 use crate::group::GroupError;
 use crate::images::schema_of;
 use crate::jobs;
+use crate::metadata::feature_level;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::build_command;
 
@@ -32,8 +33,12 @@ impl ShardApi {
             ids: request.ids,
             expected_etags: request.if_match,
             external_versions: request.external_versions,
+            as_missing: request.as_missing,
             ..Default::default()
         };
+        if delete.as_missing {
+            feature_level::require_upgraded(&self.node.cluster.metadata.current())?;
+        }
         if !delete.external_versions.is_empty() {
             self.check_room_for_tombstones(&replica, header.collection_uid, &delete)
                 .await?;

@@ -68,10 +68,11 @@ impl GroupRead {
         let mut budget = ResponseBudget::new(&self.node.admission.limiters, request.client);
         for id in &request.ids {
             self.check_deadline()?;
-            if let Some(image) = snapshot
-                .get(id, &request.field_ids, expiry.as_ref(), Some(&sender_schema))
-                .map_err(|error| self.to_api_error(error))?
-            {
+            let image = match snapshot.get(id, &request.field_ids, expiry.as_ref(), Some(&sender_schema)) {
+                Ok(None) if request.include_absent => snapshot.get_absent(id, &request.field_ids, expiry.as_ref()),
+                image => image,
+            };
+            if let Some(image) = image.map_err(|error| self.to_api_error(error))? {
                 budget.reserve(&image)?;
                 images.push(image);
             }

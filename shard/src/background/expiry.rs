@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::admission::Admission;
 use crate::images::Expiry;
-use crate::metadata::MetadataStateMachine;
+use crate::metadata::{MetadataStateMachine, feature_level};
 use crate::replicas::{LocalReplica, Replicas};
 use crate::runtime::blocking;
 
@@ -56,7 +56,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
                 for (tenant, collections) in collections_by_tenant {
                     // Skip a tenant whose previous sweep is still running.
                     if active_tenants.insert(tenant) {
-                        sweeps.push(sweep(replicas, collections, permits).map(move |()| tenant));
+                        sweeps.push(sweep(metadata, replicas, collections, permits).map(move |()| tenant));
                     }
                 }
             }
@@ -66,7 +66,12 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
 
 /// Deletes the expired images of `collections` in all groups that this node leads. Each collection is given by its UID
 /// and the name of its expiry attribute.
-async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &Semaphore) {
+async fn sweep(
+    metadata: &MetadataStateMachine,
+    replicas: &Replicas,
+    collections: Vec<(u64, String)>,
+    permits: &Semaphore,
+) {
     let _permit = permits.acquire().await;
     for replica in replicas.leader_replicas() {
         for (uid, attribute) in &collections {
@@ -76,7 +81,7 @@ async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &S
                 attribute: attribute.clone(),
                 cutoff,
             };
-            match delete_in_group(&replica, *uid, &expiry).await {
+            match delete_in_group(metadata, &replica, *uid, &expiry).await {
                 Ok(0) => {}
                 Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
                 Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "cannot delete expired images"),
@@ -97,11 +102,17 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 }
 
 /// Deletes the expired images of one collection in one group, and returns their number.
-async fn delete_in_group(replica: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
+async fn delete_in_group(
+    metadata: &MetadataStateMachine,
+    replica: &LocalReplica,
+    uid: u64,
+    expiry: &Expiry,
+) -> Result<u64, ApiError> {
     let mut deleted_count = 0;
     for _ in 0..MAX_COMMANDS_PER_SWEEP {
         let state = replica.state.clone();
         let expiry = expiry.clone();
+        let attribute = expiry.attribute.clone();
         let find_expired = move || {
             if state.has_expired_images(uid, &expiry) {
                 // The deletion covers all hash slots that the group can currently write to. Slots that resharding has
@@ -112,9 +123,12 @@ async fn delete_in_group(replica: &LocalReplica, uid: u64, expiry: &Expiry) -> R
                 Ok(DeleteRecords::default())
             }
         };
-        let deletion = blocking(find_expired).await?;
+        let mut deletion = blocking(find_expired).await?;
         if deletion.ids.is_empty() {
             break;
+        }
+        if feature_level::is_upgraded(&metadata.current()) {
+            deletion.expiry_attribute = attribute;
         }
 
         // The command skips any image that has changed since it was found, because its expiry time may have changed

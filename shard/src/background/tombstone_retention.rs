@@ -1,14 +1,17 @@
-//! Removes the tombstones of deleted images when their retention period has ended. Only the leader of a shard group
-//! reads the clock. It proposes the tombstones to remove, so that all replicas agree on which writes are stale.
+//! Removes the tombstones of deleted and missing images when their retention periods have ended. Only the leader of a
+//! shard group reads the clock. It proposes the tombstones to remove, so that all replicas agree on which writes are
+//! stale.
 
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::limits::DEFAULT_TOMBSTONE_RETENTION;
+use omma_common::limits::{DEFAULT_TOMBSTONE_RETENTION, MISSING_IMAGE_RETENTION};
+use omma_proto::internal::v1::ExpireTombstones;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Collection;
 
+use crate::group::state_machine::StateError;
 use crate::metadata::MetadataStateMachine;
 use crate::replicas::propose::now_micros;
 use crate::replicas::{LocalReplica, Replicas};
@@ -41,6 +44,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
 async fn remove_old_tombstones(leader: &LocalReplica, collection: &Collection) -> Result<(), ApiError> {
     let uid = collection.uid;
     let cutoff_micros = now_micros().saturating_sub(retention_micros(collection));
+    let missing_cutoff_micros = now_micros().saturating_sub(MISSING_IMAGE_RETENTION.as_micros() as i64);
     let has_tombstones = || {
         leader
             .state
@@ -51,8 +55,15 @@ async fn remove_old_tombstones(leader: &LocalReplica, collection: &Collection) -
     let deadline = Deadline::after(COLLECTION_TIMEOUT);
     while has_tombstones() && !deadline.has_passed() {
         let state = leader.state.clone();
-        let expired = blocking(move || state.collection_snapshot(uid)?.find_expired_tombstones(cutoff_micros)).await?;
-        if expired.keys.is_empty() {
+        let find_expired = move || {
+            let snapshot = state.collection_snapshot(uid)?;
+            Ok::<_, StateError>(ExpireTombstones {
+                keys: snapshot.find_expired_tombstones(cutoff_micros)?.keys,
+                ..snapshot.find_long_missing_images(missing_cutoff_micros)?
+            })
+        };
+        let expired = blocking(find_expired).await?;
+        if expired == ExpireTombstones::default() {
             break;
         }
         leader

@@ -187,6 +187,7 @@ impl<'a> RemoteCollection<'a> {
                 (
                     group,
                     GetImagesRequest {
+                        include_absent: false,
                         header,
                         ids,
                         client,

@@ -5,6 +5,7 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+mod absent;
 mod digests_and_recall;
 mod external_versions;
 mod fields;

@@ -11,6 +11,7 @@
 //! A job in the state `Waiting` is a backfill that has processed all current images, and waits for further writes.
 //! Duplicate detection first finds the copies of each image, and then clusters them in its *grouping* stage.
 
+mod absent_images;
 mod backfill;
 mod by_filter;
 mod counts;

@@ -132,6 +132,8 @@ impl LocalReplica {
                 external_versions: delete.external_versions.clone(),
                 write_micros: now_micros(),
                 schema: delete.schema.clone(),
+                as_missing: delete.as_missing,
+                expiry_attribute: delete.expiry_attribute.clone(),
             };
             let command = ImageCommand {
                 command: Some(Command::Delete(part)),

@@ -284,6 +284,7 @@ impl EvaluationInputs {
                 None => image_after_write(&schema, image_before_write, record).map(|new_image| new_image.values),
             };
             record.matches = new_image
+                .filter(|new_image| !expiry.is_expired(new_image))
                 .map(|new_image| {
                     self.subscriptions
                         .matches((&self.header).into(), &schema, &record.id, &new_image)

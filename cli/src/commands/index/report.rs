@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use omma_common::limits::MISSING_IMAGE_RETENTION;
 use omma_sync::{ContainerKind, CountWithExample, Failure, NotPrunedReason, PassResults, SkipReason};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
 use crate::json;
 use crate::output::Output;
-use crate::text::{format_count, format_duration, format_thousands};
+use crate::text::{format_count, format_duration, format_retention, format_thousands};
 
 /// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
 const MAX_FAILURE_REASONS: usize = 20;
@@ -213,12 +214,7 @@ impl Report {
     /// Reports the files that were not uploaded because their images have expired or their IDs are in use.
     fn add_not_stored(&mut self, collection: &str, results: &PassResults) {
         let hint = " (use --include-expired, or --attributes with a later time, to restore them)";
-        self.add(
-            "expired or deleted, and not stored again:",
-            &results.expired,
-            "image",
-            hint,
-        );
+        self.add("expired, and not stored again:", &results.expired, "image", hint);
 
         let label = format!("not stored, because {collection} has different images with the same IDs:");
         let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
@@ -238,8 +234,11 @@ impl Report {
             && deleted_count > 0
         {
             let images = format_count(deleted_count, "image", "images");
-            self.lines
-                .push(format!("deleted, because their files are missing or skipped: {images}"));
+            self.lines.push(format!(
+                "deleted, because their files are missing or skipped: {images} (a file that returns within {} gets its \
+                 attributes back)",
+                format_retention(MISSING_IMAGE_RETENTION)
+            ));
         } else {
             let label = format!("missing from the folder or skipped, but still in {collection}:");
             let hint = if results.deleted_count.is_some() {
@@ -275,18 +274,6 @@ fn render_text(collection: &str, results: &PassResults) -> String {
 /// Returns why images were kept although their files are missing, and a hint on how to delete them.
 fn explain_not_pruned(reason: NotPrunedReason) -> (&'static str, &'static str) {
     match reason {
-        NotPrunedReason::EmptyFolder => (
-            "their folder exists but has no images",
-            " (is a disk missing? If not, delete the folder or name it in --exclude)",
-        ),
-        NotPrunedReason::Renamed => (
-            "their files may have new names that are not stored yet",
-            " (--prune keeps them until then)",
-        ),
-        NotPrunedReason::PartialListing => (
-            "they have attributes, and their files may be in a folder that this run could not see",
-            " (index the whole folder; make each subfolder readable, or name it in --exclude)",
-        ),
         NotPrunedReason::UniqueAttributes => (
             "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",

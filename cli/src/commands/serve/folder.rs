@@ -45,7 +45,7 @@ pub(super) struct FolderArgs {
     /// The previous path of FOLDER. Use it with the old --data to keep the index of a folder that has moved.
     #[arg(long, value_name = "OLD_FOLDER", requires = "folder", requires = "data")]
     moved_from: Option<PathBuf>,
-    /// Index expired images again. In a collection with an expiry attribute, deleted images also count as expired.
+    /// Index expired images again.
     #[arg(long, requires = "folder")]
     include_expired: bool,
     /// Do not open the web UI in a browser.

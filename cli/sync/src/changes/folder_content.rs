@@ -29,8 +29,6 @@ pub(crate) struct FolderContent {
     recently_removed: HashSet<String>,
     /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     unknown_prefixes: Vec<String>,
-    /// The ID prefixes of subfolders that contain no images.
-    empty_folders: HashSet<String>,
     /// The ID prefix of the listed subfolder, or empty if the whole folder was listed.
     subfolder_prefix: String,
     /// The prefix of all IDs.
@@ -44,8 +42,6 @@ pub(crate) struct FolderContent {
     pub(crate) remaining_file_count: usize,
     /// Whether `--exclude` matched anything.
     pub(crate) has_excluded_files: bool,
-    /// Whether part of the folder was not listed, because it is unreadable or the run covers only a subfolder.
-    pub(crate) is_partial: bool,
 }
 
 impl FolderContent {
@@ -79,11 +75,9 @@ impl FolderContent {
                 .iter()
                 .map(|file| (file.id.clone(), file.stat)),
         );
-        self.is_partial |= listing.has_unreadable_folder || !listing.subfolder_prefix.is_empty();
         self.ignored.extend(listing.ignored.iter().cloned());
         self.recently_removed.extend(listing.recently_removed.iter().cloned());
         self.unknown_prefixes.extend(listing.unknown_prefixes.iter().cloned());
-        self.empty_folders.extend(listing.empty_folders.iter().cloned());
     }
 
     /// Returns whether the folder contains no images or containers.
@@ -125,17 +119,6 @@ impl FolderContent {
     /// Returns whether the file for `id` has been absent long enough to count as deleted.
     pub(crate) fn is_missing(&self, id: &str) -> bool {
         self.is_absent(id) && !self.recently_removed.contains(source_file_id(id))
-    }
-
-    /// Returns whether the file for `id` was in a folder that now has no images. Such a folder may be the mount point
-    /// of a disk that is not mounted.
-    pub(crate) fn was_in_empty_folder(&self, id: &str) -> bool {
-        // A shortened ID could belong to any folder.
-        !self.empty_folders.is_empty()
-            && (id.starts_with(&self.shortened_id_prefix)
-                || id
-                    .match_indices('/')
-                    .any(|(index, _)| self.empty_folders.contains(&id[..=index])))
     }
 
     /// Returns a predicate that takes the size and modification time of a missing file, and tests whether a listed file
@@ -211,26 +194,6 @@ mod tests {
         assert_eq!(
             ["2023/a.jpg", "2024/a.jpg", "2024/b.jpg"].map(|id| subfolder.is_missing(id)),
             [false, false, true]
-        );
-    }
-
-    #[test]
-    fn an_empty_folder_may_be_a_missing_disk() {
-        let content = content(&Listing {
-            empty_folders: vec!["usb/".into(), "a/b/".into()],
-            ..listing(&["a.jpg"])
-        });
-        let ids = [
-            "usb/c.jpg",
-            "usb/2024/c.jpg",
-            "a/b/c.jpg",
-            "~0123456789abcdef/d.jpg",
-            "usb2/c.jpg",
-            "a/c.jpg",
-        ];
-        assert_eq!(
-            ids.map(|id| content.was_in_empty_folder(id)),
-            [true, true, true, true, false, false]
         );
     }
 }

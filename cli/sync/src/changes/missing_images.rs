@@ -2,23 +2,25 @@
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 //!
-//! Several folders can be indexed into one collection, and each has its own sync state. An image has *expired* if the
-//! server has deleted it at the end of its time to live.
+//! Several folders can be indexed into one collection, and each has its own sync state.
+//!
+//! A pruned image leaves the collection, but the server remembers it for a while, because its file may return. An image
+//! that the server remembers in this way, or because it has expired, is *absent*.
 
 use std::collections::{HashMap, HashSet};
 
 use clap::ValueEnum;
 use omma_cli_common::text::format_count;
 use omma_client::attributes::boolean;
-use omma_client::proto::{AttributeUpdate, Image};
-use omma_client::{ClientError, ListOptions, Omma, ReadOptions};
+use omma_client::proto::{Absence, AttributeUpdate, Image};
+use omma_client::{ClientError, ListOptions, Omma};
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::limits::MAX_IDS;
 
 use super::folder_content::FolderContent;
 use crate::error::SyncError;
 use crate::ids::source_file_id;
-use crate::lookup::MAX_LOOKUP_IMAGES;
+use crate::lookup::{FoundImages, MAX_LOOKUP_IMAGES};
 use crate::pass_results::{MissingImages, NotPrunedReason};
 use crate::state::sync_state::SyncState;
 
@@ -49,16 +51,12 @@ pub(crate) async fn find(
         .cloned()
         .collect();
     missing_ids.sort_unstable();
-    let unexpired_ids: Vec<String> = missing_ids
-        .iter()
-        .filter(|id| !sync_state.has_expired(id))
-        .cloned()
-        .collect();
     let StoredImages {
         etags,
+        absent,
         digests_with_attributes,
         ids_to_mark_missing,
-    } = look_up(omma, collection, sync_state, &unexpired_ids).await?;
+    } = look_up(omma, collection, sync_state, &missing_ids).await?;
 
     // Pruning must not lose attributes, so check whether the remaining copies of each missing file have any.
     let copies = sync_state
@@ -77,50 +75,43 @@ pub(crate) async fn find(
     // A missing file counts as lost if its content does not exist under any other name in the folder.
     let mut lost_files = HashSet::new();
     for id in missing_ids {
-        let Some((stat, digest)) = sync_state.indexed.get(&id).map(|file| (file.stat, file.digest)) else {
+        let Some(file) = sync_state.indexed.get(&id).cloned() else {
             continue;
         };
-        let not_pruned_reason = if content.was_in_empty_folder(&id) {
-            // An empty folder may be the mount point of a disk that is not mounted.
-            Some(NotPrunedReason::EmptyFolder)
-        } else if is_pending_rename(stat) {
-            // The file may have been renamed, and the new image has yet to inherit this image's attributes.
-            Some(NotPrunedReason::Renamed)
-        } else if !digests_with_attributes.contains(&digest) || digests_of_copies_with_attributes.contains(&digest) {
-            // The image has no attributes, or a remaining copy has attributes too.
-            None
-        } else if present_digests.contains(&digest) {
-            Some(NotPrunedReason::UniqueAttributes)
-        } else {
-            // If only a part of the folder was listed, the file may have moved to an unlisted subfolder.
-            content.is_partial.then_some(NotPrunedReason::PartialListing)
-        };
+        let digest = file.digest;
+        let has_copy = present_digests.contains(&digest);
+        let has_unique_attributes = has_copy
+            && digests_with_attributes.contains(&digest)
+            && !digests_of_copies_with_attributes.contains(&digest);
         // The rename is complete if the content is indexed under another ID, and no attributes remain to be copied.
-        let has_moved = present_digests.contains(&digest)
-            && !is_pending_rename(stat)
-            && not_pruned_reason != Some(NotPrunedReason::UniqueAttributes);
-        if has_moved {
-            sync_state.mark_renamed([&id]);
+        if has_copy && !is_pending_rename(file.stat) && !has_unique_attributes {
+            images.moved_ids.push(id.clone());
         }
 
-        match not_pruned_reason {
-            // The image has already expired, or another client has deleted or replaced it.
-            _ if !etags.contains_key(&id) => {
-                sync_state.mark_gone(&id);
-                if not_pruned_reason.is_none() && sync_state.has_expired(&id) {
-                    images.expired.push(id);
-                }
+        if let Some(image) = absent.get(&id).filter(|image| image.absence() == Absence::Expired) {
+            images.expired.push((id, image.etag.clone()));
+        } else if absent.contains_key(&id) {
+            sync_state.mark_pruned([&id]);
+        } else if !etags.contains_key(&id) {
+            // Another client has deleted or replaced the image.
+            if file.is_renamed || file.may_have_expired {
+                sync_state.mark_pruned([&id]);
+            } else {
+                sync_state.forget([&id]);
             }
-            Some(not_pruned_reason) => images.kept.entry(not_pruned_reason).or_default().push(id),
-            None if sync_state.is_in_other_folder(&id, digest.as_bytes()).await => {
-                images.kept.entry(NotPrunedReason::OtherFolder).or_default().push(id);
+        } else if has_unique_attributes {
+            images
+                .kept
+                .entry(NotPrunedReason::UniqueAttributes)
+                .or_default()
+                .push(id);
+        } else if sync_state.is_in_other_folder(&id, digest.as_bytes()).await {
+            images.kept.entry(NotPrunedReason::OtherFolder).or_default().push(id);
+        } else {
+            if !has_copy {
+                lost_files.insert(source_file_id(&id).to_owned());
             }
-            None => {
-                if !present_digests.contains(&digest) {
-                    lost_files.insert(source_file_id(&id).to_owned());
-                }
-                images.ids.push(id);
-            }
+            images.ids.push(id);
         }
     }
     Ok(MissingImages {
@@ -135,6 +126,8 @@ pub(crate) async fn find(
 #[derive(Default)]
 struct StoredImages {
     etags: HashMap<String, String>,
+    /// The images that are not in the collection, but that the server remembers, by ID.
+    absent: HashMap<String, Image>,
     /// The content digests of the images that have attributes.
     digests_with_attributes: HashSet<blake3::Hash>,
     /// The IDs of the images on which the `missing` file attribute is not set yet.
@@ -150,13 +143,12 @@ async fn look_up(
 ) -> Result<StoredImages, ClientError> {
     let mut result = StoredImages::default();
     for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
-        let stored = omma
-            .batch_get_images(collection, ids.to_vec(), &ReadOptions::default())
-            .await?;
-        for image in stored
-            .into_iter()
-            .filter(|image| sync_state.has_digest(&image.id, &image.content_digest))
-        {
+        let FoundImages { stored, absent } = FoundImages::fetch(omma, collection, ids).await?;
+        let is_recorded = |image: &Image| sync_state.has_digest(&image.id, &image.content_digest);
+        result
+            .absent
+            .extend(absent.into_iter().filter(|(_, image)| is_recorded(image)));
+        for image in stored.into_values().filter(is_recorded) {
             if !image.attributes.is_empty()
                 && let Some(file) = sync_state.indexed.get(&image.id)
             {
@@ -204,11 +196,37 @@ pub(crate) async fn flag_as_missing(
     Ok(())
 }
 
-/// Deletes the images that `prune` covers, and returns their number.
-pub(crate) async fn delete(
+/// Returns the etags of all images with this ID prefix that have no file in the folder, by ID.
+///
+/// `--prune=all` calls this before it uploads anything, so that it spares what other clients write during the run.
+pub(crate) async fn list_without_files(
     omma: &Omma,
     collection: &str,
     prefix: &str,
+    content: &FolderContent,
+) -> Result<HashMap<String, String>, ClientError> {
+    let options = ListOptions {
+        id_prefix: prefix.to_owned(),
+        page_size: MAX_IDS as u32,
+        ..ListOptions::default()
+    };
+    let mut etags = HashMap::new();
+    // The callback returns `true` to continue the listing.
+    let visit = |image: Image| {
+        if content.is_missing(&image.id) {
+            etags.insert(image.id, image.etag);
+        }
+        true
+    };
+    omma.for_each_image(collection, &options, visit).await?;
+    Ok(etags)
+}
+
+/// Deletes the images that `prune` covers, and returns their number. The server remembers them, unless their files were
+/// renamed.
+pub(crate) async fn delete(
+    omma: &Omma,
+    collection: &str,
     content: &FolderContent,
     sync_state: &mut SyncState,
     images: &mut MissingImages,
@@ -217,60 +235,49 @@ pub(crate) async fn delete(
     if let Some(rejection) = prune_rejection(prune, images, content) {
         return Err(SyncError::Failed(rejection));
     }
+    if content.is_empty() {
+        return Ok(0);
+    }
 
     // If another folder still has the file, only this folder's sync state forgets the image. The image is deleted when
     // the last of these folders is pruned.
-    let shared_ids = images.kept.get(&NotPrunedReason::OtherFolder).into_iter().flatten();
-    if !content.is_empty() {
-        sync_state.forget(shared_ids.chain(&images.expired));
+    sync_state.forget(images.kept.get(&NotPrunedReason::OtherFolder).into_iter().flatten());
+    // From now on, the server remembers these expired images only for as long as their files may return.
+    for etags in images.expired.chunks(MAX_IDS) {
+        omma.delete_as_missing(collection, etags.iter().cloned().collect())
+            .await?;
+        sync_state.mark_pruned(etags.iter().map(|(id, _)| id));
     }
 
-    let etags: Vec<(String, String)> = match prune {
-        PruneMode::Few | PruneMode::Most => images
-            .ids
-            .iter()
-            .filter_map(|id| images.etags.remove_entry(id))
-            .collect(),
-        PruneMode::All => {
-            // `--prune=all` overrides these two reasons for keeping an image.
-            images.kept.retain(|reason, _| {
-                ![NotPrunedReason::OtherFolder, NotPrunedReason::UniqueAttributes].contains(reason)
-            });
-            // Images whose files may only have been renamed or moved are still kept.
-            let renamed_ids =
-                [NotPrunedReason::Renamed, NotPrunedReason::PartialListing].map(|reason| images.kept.get(&reason));
-            let renamed_ids: HashSet<&String> = renamed_ids.into_iter().flatten().flatten().collect();
-            let mut candidates = Vec::new();
-            let options = ListOptions {
-                id_prefix: prefix.to_owned(),
-                page_size: MAX_IDS as u32,
-                ..ListOptions::default()
-            };
-            // The callback returns `true` to continue the listing.
-            let visit = |image: Image| {
-                if content.is_missing(&image.id) && !renamed_ids.contains(&image.id) {
-                    candidates.push((image.id, image.etag));
-                }
-                true
-            };
-            omma.for_each_image(collection, &options, visit).await?;
-            let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
-            images
-                .kept
-                .insert(NotPrunedReason::EmptyFolder, kept.map(|(id, _)| id).collect());
-            candidates
-        }
-    };
+    let mut etags = std::mem::take(&mut images.etags_before_pass);
+    etags.retain(|id, _| content.is_missing(id));
+    let mut ids = images.ids.clone();
+    if prune == PruneMode::All {
+        ids.extend(std::mem::take(&mut images.kept).into_values().flatten());
+    }
+    etags.extend(
+        ids.iter()
+            .filter_map(|id| images.etags.get_key_value(id))
+            .map(|(id, etag)| (id.clone(), etag.clone())),
+    );
+    let (renamed, missing): (Vec<_>, Vec<_>) = etags
+        .into_iter()
+        .partition(|(id, etag)| images.renamed_etags.get(id) == Some(etag));
 
     let mut deleted_count = 0;
-    for etags in etags.chunks(MAX_IDS) {
-        let count = omma
-            .delete_if_unchanged(collection, etags.iter().cloned().collect())
-            .await?;
-        deleted_count += u64::from(count);
-        // If another client changed one of the images, keep the batch in the sync state for the next run.
-        if count as usize == etags.len() {
-            sync_state.forget(etags.iter().map(|(id, _)| id));
+    for (etags, may_return) in [(renamed, false), (missing, true)] {
+        for etags in etags.chunks(MAX_IDS) {
+            let batch = etags.iter().cloned().collect();
+            let count = if may_return {
+                omma.delete_as_missing(collection, batch).await?
+            } else {
+                omma.delete_if_unchanged(collection, batch).await?
+            };
+            deleted_count += u64::from(count);
+            // If another client changed one of the images, keep the batch in the sync state for the next run.
+            if count as usize == etags.len() {
+                sync_state.mark_pruned(etags.iter().map(|(id, _)| id));
+            }
         }
     }
     Ok(deleted_count)

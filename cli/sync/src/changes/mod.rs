@@ -5,4 +5,6 @@
 pub(crate) mod folder_content;
 pub(crate) mod missing_images;
 pub(crate) mod moves;
+pub(crate) mod old_names;
 pub(crate) mod renames;
+mod returns;

@@ -13,6 +13,7 @@ use std::collections::{HashMap, HashSet};
 use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
+use super::returns::ReturnDetector;
 use crate::ids::source_file_id;
 use crate::sources::file_stat::FileStat;
 use crate::sources::listing::SourceFile;
@@ -32,6 +33,7 @@ pub(crate) struct RenameDetector {
     moved_ids: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
     possible_destinations: HashMap<String, Vec<SourceFile>>,
+    returns: ReturnDetector,
     observations: Mutex<Observations>,
 }
 
@@ -61,8 +63,7 @@ impl RenameDetector {
                 .push(file);
         }
 
-        // A file may have moved to any new or changed file that has its old size and modification time. IDs that start
-        // with the old ID are ignored, because they are backups by image editors, such as a.jpg_original or a.jpg~.
+        // A file may have moved to any new or changed file that has its old size and modification time.
         let find_destinations = |id: &str| {
             let same_stat = sync_state
                 .recorded_stat(id)
@@ -70,7 +71,7 @@ impl RenameDetector {
             let destinations = same_stat
                 .into_iter()
                 .flatten()
-                .filter(|other| !other.id.starts_with(id));
+                .filter(|other| !is_same_file_or_backup(&other.id, id));
             destinations.take(MAX_DESTINATIONS).copied().collect::<Vec<_>>()
         };
         let has_destination = |id: &str| !find_destinations(id).is_empty();
@@ -80,7 +81,10 @@ impl RenameDetector {
             .filter(|file| sync_state.digest_if_unchanged(file).is_none() && !sync_state.is_container_unchanged(file));
         let changed_stats: HashMap<&str, FileStat> = changed_files.map(|file| (file.id.as_str(), file.stat)).collect();
 
-        let mut detector = Self::default();
+        let mut detector = Self {
+            returns: ReturnDetector::new(sync_state),
+            ..Self::default()
+        };
         for (id, indexed) in &sync_state.indexed {
             // For an image inside a container, `file_id` is the container's ID. Otherwise it equals `id`.
             let file_id = source_file_id(id);
@@ -147,7 +151,7 @@ impl RenameDetector {
                 .lock()
                 .new_ids_by_digest
                 .get(&digest)
-                .is_some_and(|copy| !copy.starts_with(id))
+                .is_some_and(|copy| !is_same_file_or_backup(copy, id))
         })
     }
 
@@ -190,8 +194,16 @@ impl RenameDetector {
         let copies = best_rename_sources(sync_state, file, ids, |old| {
             (old, sync_state.recorded_stat(old).unwrap_or_default())
         });
+        if copies.is_empty() {
+            return self.returns.find_previous_ids(sync_state, digest, file);
+        }
         copies.into_iter().cloned().collect()
     }
+}
+
+/// Returns whether `other` is `id` itself, or the name under which an editor keeps the previous version of that file.
+fn is_same_file_or_backup(other: &str, id: &str) -> bool {
+    matches!(other.strip_prefix(id), Some("" | "_original" | "~" | ".bak"))
 }
 
 /// Selects the most likely previous names of `file` among several `copies` of its content.
@@ -210,7 +222,7 @@ pub(crate) fn best_rename_sources<T>(
         let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
         (
             stat == file.stat,
-            !sync_state.is_renamed(id),
+            !sync_state.last_entry(id).is_some_and(|entry| entry.is_renamed),
             parts.take_while(|(old, new)| old == new).count(),
         )
     };

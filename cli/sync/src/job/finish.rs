@@ -10,9 +10,10 @@ use omma_common::shutdown::Shutdown;
 use super::{IndexJob, verify_stored};
 use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::{self, PruneMode};
+use crate::changes::old_names::complete_renames;
 use crate::error::SyncError;
 use crate::ids::container_id;
-use crate::pass_results::PassResults;
+use crate::pass_results::{MissingImages, PassResults};
 use crate::send::SyncStateTrust;
 
 impl IndexJob<'_> {
@@ -67,6 +68,8 @@ impl IndexJob<'_> {
         let all_verified = is_full_pass && self.sync_state.indexed.keys().all(was_looked_up);
         let digest = match self.fetch_digest_if_unchanged().await {
             _ if !is_complete || prune_result.is_err() => None,
+            // Only the server knows which images have expired.
+            _ if !self.collection.expiry_attribute.is_empty() => None,
             None => self.verify_and_get_digest(results.stored_count(), stop).await,
             Some(digest) if sync_state_was_current || all_verified => Some(digest),
             Some(_) => None,
@@ -127,16 +130,24 @@ impl IndexJob<'_> {
         let omma = &self.omma;
         let name = &self.collection.name;
         let sync_state = &mut self.sync_state;
-        results.missing_images = missing_images::find(omma, name, folder_content, sync_state).await?;
+        let renamed_etags = complete_renames(omma, name, &results.rename_sources, folder_content, sync_state).await?;
+        results.missing_images = MissingImages {
+            renamed_etags,
+            etags_before_pass: std::mem::take(&mut results.missing_images.etags_before_pass),
+            ..missing_images::find(omma, name, folder_content, sync_state).await?
+        };
+
+        let missing = &mut results.missing_images;
         let is_collection_empty = self.collection.image_count() + results.created_count == 0;
         if let Some(prune) = self.options.prune
-            && !is_collection_empty
+            && (!is_collection_empty || !missing.expired.is_empty())
         {
-            let prefix = &self.selection.prefix;
-            let missing = &mut results.missing_images;
             results.deleted_count =
-                Some(missing_images::delete(omma, name, prefix, folder_content, sync_state, missing, prune).await?);
+                Some(missing_images::delete(omma, name, folder_content, sync_state, missing, prune).await?);
         }
+        // A pruned file keeps its claim to its own attributes, even if an identical file remains.
+        missing.moved_ids.retain(|id| sync_state.indexed.contains_key(id));
+        sync_state.mark_renamed(&missing.moved_ids);
         // A folder without any images is probably an unmounted disk, so its images are not flagged as missing.
         if !folder_content.is_empty() {
             missing_images::flag_as_missing(omma, name, sync_state, &results.missing_images).await?;

@@ -12,6 +12,7 @@ mod selection;
 mod table;
 mod verify_stored;
 
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,7 +21,7 @@ pub use collection::ensure_collection;
 use collection::newest_incomplete_field;
 use id_conflicts::{find_conflict, warn_about_mirror};
 use omma_client::proto::Collection;
-use omma_client::{Builder, Omma};
+use omma_client::{Builder, ClientError, Omma};
 use omma_common::ids::FieldId;
 use omma_common::shutdown::Shutdown;
 use selection::select_files;
@@ -28,7 +29,7 @@ use table::{read_table, reconcile_attribute_types};
 
 use crate::attributes::{AttributeTable, AttributesById, ColumnTypes};
 use crate::changes::folder_content::FolderContent;
-use crate::changes::missing_images::PruneMode;
+use crate::changes::missing_images::{PruneMode, list_without_files};
 use crate::changes::renames::RenameDetector;
 use crate::error::{SyncError, run_blocking};
 use crate::observer::{Event, Observer};
@@ -154,10 +155,11 @@ impl<'a> IndexJob<'a> {
 
         // The collection's digest changes whenever its images change. If it still equals the digest in the sync state,
         // unchanged files need not be looked up on the server.
-        let is_sync_state_current = job.sync_state.matches_collection_digest(&job.collection.digest);
+        let is_sync_state_current = job.sync_state.matches_collection_digest(&job.collection.digest)
+            && job.collection.expiry_attribute.is_empty();
         let sync_state_trust = if options.check_all || options.reencode {
             SyncStateTrust::Untrusted
-        } else if is_sync_state_current && !options.include_expired && job.last_checked_field.is_none() {
+        } else if is_sync_state_current && job.last_checked_field.is_none() {
             SyncStateTrust::Full
         } else {
             // Reuse the recorded digests of unchanged files, but look their images up on the server.
@@ -266,6 +268,20 @@ impl<'a> IndexJob<'a> {
         self.source.list(&self.reader, &self.selection).await
     }
 
+    /// Prepares a pass. Returns the content of the folder, and the etags of the images that `--prune=all` may delete.
+    async fn begin_pass(&mut self, listing: &Listing) -> Result<(FolderContent, HashMap<String, String>), ClientError> {
+        self.sync_state.begin_pass(&self.omma, &self.collection).await?;
+        let prefix = &self.selection.prefix;
+        let preserves_mtime = matches!(self.reader, SourceReader::Disk);
+        let content = FolderContent::new(listing, prefix, &self.sync_state, preserves_mtime);
+
+        let etags = match self.options.prune {
+            Some(PruneMode::All) => list_without_files(&self.omma, &self.collection.name, prefix, &content).await?,
+            _ => HashMap::new(),
+        };
+        Ok((content, etags))
+    }
+
     /// Indexes `inputs`, a subset of `listing`, and then prunes or flags the images whose files are missing. Returns
     /// the results of the pass, and the outcome of pruning.
     pub(crate) async fn run_pass(
@@ -275,22 +291,20 @@ impl<'a> IndexJob<'a> {
         sync_state_trust: SyncStateTrust,
         stop: &Shutdown,
     ) -> (PassResults, Result<(), SyncError>) {
-        if let Err(error) = self.sync_state.begin_pass(&self.omma, &self.collection).await {
-            return (
-                PassResults {
+        let (mut folder_content, etags_before_pass) = match self.begin_pass(&listing).await {
+            Ok(start) => start,
+            Err(error) => {
+                let results = PassResults {
                     fatal_error: Some(error),
                     ..PassResults::default()
-                },
-                Ok(()),
-            );
-        }
+                };
+                return (results, Ok(()));
+            }
+        };
 
         let is_full_pass = self.source.has_complete_listing()
             && listing.subfolder_prefix.is_empty()
             && (inputs.files.len(), inputs.containers.len()) == (listing.files.len(), listing.containers.len());
-        let preserves_mtime = matches!(self.reader, SourceReader::Disk);
-        let mut folder_content =
-            FolderContent::new(&listing, &self.selection.prefix, &self.sync_state, preserves_mtime);
 
         let has_videos = listing
             .containers
@@ -359,6 +373,9 @@ impl<'a> IndexJob<'a> {
         // The count stays `None` without `--prune`. Otherwise it starts at zero, and `finish_pass` updates it.
         results.deleted_count = self.options.prune.map(|_| 0);
 
+        results.missing_images.etags_before_pass = etags_before_pass;
+        let stored_ids: HashSet<&String> = results.indexed.iter().map(|(id, _)| id).collect();
+        results.rename_sources.retain(|id, _| stored_ids.contains(id));
         self.sync_state.mark_renamed(renames.completed_moves(&results.indexed));
         let prune_result = self
             .finish_pass(&mut results, &mut folder_content, sync_state_trust, is_full_pass, stop)

@@ -13,13 +13,9 @@ use crate::state::sync_state::SyncState;
 /// as long as hundreds of lookups, so within this limit the verification adds little to the duration of a run.
 pub(crate) const MAX_LOOKUPS_PER_UPLOAD: u64 = 100;
 
-/// Returns whether all unexpired images in the sync state are stored with the recorded content.
+/// Returns whether all images in the sync state are stored with the recorded content.
 pub(crate) async fn all_stored(omma: &Omma, collection: &str, sync_state: &SyncState) -> Result<bool, ClientError> {
-    let ids: Vec<&String> = sync_state
-        .indexed
-        .keys()
-        .filter(|id| !sync_state.has_expired(id))
-        .collect();
+    let ids: Vec<&String> = sync_state.indexed.keys().collect();
     let look_up = |ids: &[&String]| {
         let ids: Vec<String> = ids.iter().map(|id| (*id).clone()).collect();
         async move {

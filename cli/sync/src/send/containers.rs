@@ -14,7 +14,7 @@ use std::path::Path;
 
 use futures::stream::{self, Stream, StreamExt};
 use omma_client::proto::Image;
-use omma_client::{ClientError, ListOptions, ReadOptions};
+use omma_client::{ClientError, ListOptions};
 use omma_common::limits::{MAX_ID_BYTES, MAX_IDS};
 use omma_decode::MAX_PAGES;
 use tempfile::TempPath;
@@ -24,7 +24,7 @@ use super::plan::attributes_to_send;
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
 use crate::ids::{container_id, page_id};
-use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
+use crate::lookup::{FoundImages, MAX_LOOKUP_IMAGES};
 use crate::pass_results::ContainerOutcome;
 use crate::sources::container::{Container, ContainerKind, Item, Part, frame_attributes};
 use crate::sources::failure::Failure;
@@ -98,14 +98,15 @@ impl Uploader<'_> {
         let is_recorded = sync_state.is_container_unchanged(file)
             && sync_state.has_same_sidecars(file)
             && sync_state.part_count(&file.id) == Some(count);
-        if is_recorded && self.retry_ids.is_none() && self.are_parts_stored(file, parts).await? {
-            let (expired, stored_images): (Vec<_>, Vec<_>) =
-                parts.iter().partition(|(id, _)| sync_state.has_expired(id));
+        if is_recorded
+            && self.retry_ids.is_none()
+            && let Some(expired_ids) = self.check_recorded_parts(file, parts).await?
+        {
             let mut results = self.results.lock();
-            for (id, _) in expired {
+            for id in &expired_ids {
                 results.expired.add(id);
             }
-            results.unchanged_count += stored_images.len() as u64;
+            results.unchanged_count += count - expired_ids.len() as u64;
             results.unlisted_count += count;
             results.containers.insert(
                 file.id.clone(),
@@ -261,45 +262,42 @@ impl Uploader<'_> {
         Ok(parts.is_empty())
     }
 
-    /// Returns whether all unexpired `parts` are stored with the expected attributes.
-    async fn are_parts_stored(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
+    /// Returns the IDs of the `parts` that have expired, or `None` unless all others are stored with the expected
+    /// attributes.
+    async fn check_recorded_parts(
+        &self,
+        file: &SourceFile,
+        parts: &[(String, blake3::Hash)],
+    ) -> Result<Option<Vec<String>>, ClientError> {
         let user_attributes = self.settings.user_attributes.get(&file.id);
+        let mut expired_ids = Vec::new();
         match self.settings.sync_state_trust {
-            SyncStateTrust::Untrusted => return Ok(false),
-            SyncStateTrust::Full if user_attributes.is_none() => return Ok(true),
+            SyncStateTrust::Untrusted => return Ok(None),
+            SyncStateTrust::Full if user_attributes.is_none() => return Ok(Some(expired_ids)),
             _ => {}
         }
 
         for parts in parts.chunks(MAX_LOOKUP_IMAGES) {
-            let ids = parts.iter().map(|(id, _)| id.clone()).collect();
-            let stored_images = images_by_id(
-                self.omma
-                    .batch_get_images(self.collection, ids, &ReadOptions::default())
-                    .await?,
-            );
+            let ids: Vec<_> = parts.iter().map(|(id, _)| id.clone()).collect();
+            let found = FoundImages::fetch(self.omma, self.collection, &ids).await?;
             for (id, digest) in parts {
                 let mut attributes = frame_attributes(id);
                 attributes.extend(user_attributes.cloned().unwrap_or_default());
                 let is_same = attributes_to_send(
                     digest.as_bytes(),
-                    stored_images.get(id),
+                    found.stored.get(id),
                     Some(&attributes),
                     self.replaces_attributes(id),
                 )
                 .is_none();
-                // If the sync state marks the part as expired, confirm that expiry explains its absence from the
-                // server. Any other part must be stored with the same content and attributes.
-                let is_up_to_date = if self.settings.sync_state.has_expired(id) {
-                    self.has_expired(id, digest, &[], &stored_images).await
-                } else {
-                    is_same
-                };
-                if !is_up_to_date {
-                    return Ok(false);
+                if self.stays_expired(id, digest, &[], &found) {
+                    expired_ids.push(id.clone());
+                } else if !is_same {
+                    return Ok(None);
                 }
             }
         }
-        Ok(true)
+        Ok(Some(expired_ids))
     }
 
     /// Reads the next part, as a step of `stream::unfold`. The inner `None` represents a part that is not sent. At the
@@ -392,7 +390,7 @@ impl Uploader<'_> {
                 .iter()
                 .map(|image| (image.id.clone(), image.etag.clone()))
                 .collect();
-            self.omma.delete_if_unchanged(self.collection, etags).await?;
+            self.omma.delete_as_missing(self.collection, etags).await?;
             self.results
                 .lock()
                 .deleted_parts

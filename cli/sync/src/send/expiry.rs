@@ -1,51 +1,60 @@
-//! Detects expired images, whose files are not uploaded again unless they change.
+//! Keeps the files of expired images from being stored again.
 //!
-//! In a collection with an expiry attribute, the server deletes each image at the time in that attribute. This client
-//! cannot know that time, because any other client may have set it. If an image was indexed before and no longer
-//! exists, it is therefore assumed to have expired.
-//!
-//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+//! In a collection with an expiry attribute, the server deletes each image at the time in that attribute, and remembers
+//! its ID, digest and expiry time. If such a file is renamed or returns after it was pruned, it inherits that time like
+//! any other attribute. It is then uploaded once, and the server remembers it under the new ID.
 
-use std::collections::HashMap;
 use std::time::SystemTime;
 
-use omma_client::proto::Image;
+use omma_client::proto::Absence;
 use omma_client::proto::attribute_value::Kind;
 
 use super::uploader::Uploader;
+use crate::attributes::Attributes;
 use crate::ids::source_file_id;
+use crate::lookup::FoundImages;
 
 impl Uploader<'_> {
-    /// Returns whether a file is absent from `stored_images` because its image has expired. `previous_ids` are the IDs
-    /// that the file may have had before a rename.
-    pub(super) async fn has_expired(
+    /// Returns whether a file must be skipped because its image has expired. `previous_ids` are the IDs that the file
+    /// may have had before a rename.
+    pub(super) fn stays_expired(
         &self,
         id: &str,
         digest: &blake3::Hash,
         previous_ids: &[String],
-        stored_images: &HashMap<String, Image>,
+        found: &FoundImages,
     ) -> bool {
-        let sync_state = self.settings.sync_state;
-        if sync_state.expiry_attribute.is_empty() || stored_images.contains_key(id) {
+        if self.settings.collection.expiry_attribute.is_empty() {
             return false;
         }
 
-        // If the `--attributes` file gives an expiry time for this image, no guess is needed: compare it with the
-        // clock.
-        let expiry_time = self
-            .settings
-            .user_attributes
-            .get(source_file_id(id))
-            .and_then(|user_attributes| user_attributes.get(&sync_state.expiry_attribute));
-        if let Some(Kind::TimestampValue(time)) = expiry_time.and_then(|value| value.kind.as_ref()) {
-            return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
-        }
+        let has_expired = match found.get(id) {
+            Some(image) => image.absence() == Absence::Expired && image.content_digest == digest.as_bytes(),
+            None => {
+                let expired_unrecorded =
+                    |id: &str| found.get(id).is_none() && self.settings.sync_state.may_have_expired(id, digest);
+                expired_unrecorded(id) || previous_ids.iter().any(|id| expired_unrecorded(id))
+            }
+        };
+        // A time in the `--attributes` file takes precedence over `--include-expired`.
+        let user_attributes = self.settings.user_attributes.get(source_file_id(id));
+        let is_user_time_past = user_attributes.and_then(|attributes| self.is_expiry_time_past(attributes));
+        has_expired && is_user_time_past.unwrap_or(!self.settings.include_expired)
+    }
 
-        // Otherwise the image has expired if the same content was indexed before: under this ID, under its IDs before a
-        // rename, or from another folder.
-        let is_gone = |id: &str| !stored_images.contains_key(id) && sync_state.has_digest(id, digest.as_bytes());
-        let expired_before_rename = !previous_ids.is_empty() && previous_ids.iter().all(|id| is_gone(id));
-        !self.settings.include_expired
-            && (is_gone(id) || expired_before_rename || sync_state.is_in_other_folder(id, digest.as_bytes()).await)
+    /// Returns whether the expiry time in `attributes` has passed, or `None` if there is none.
+    pub(super) fn is_expiry_time_past(&self, attributes: &Attributes) -> Option<bool> {
+        match attributes.get(&self.settings.collection.expiry_attribute)?.kind {
+            Some(Kind::TimestampValue(time)) => SystemTime::try_from(time).ok().map(|time| time <= SystemTime::now()),
+            _ => None,
+        }
+    }
+
+    /// With `--include-expired`, removes an expiry time that has passed from the attributes that a file inherits.
+    pub(super) fn apply_include_expired(&self, mut inherited: Attributes) -> Attributes {
+        if self.settings.include_expired && self.is_expiry_time_past(&inherited) == Some(true) {
+            inherited.remove(&self.settings.collection.expiry_attribute);
+        }
+        inherited
     }
 }

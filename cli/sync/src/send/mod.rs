@@ -7,7 +7,6 @@ mod attribute_updates;
 mod containers;
 mod expiry;
 mod file_metadata;
-mod near_duplicate;
 mod plan;
 pub(crate) mod rename_token;
 mod renames;

@@ -15,6 +15,7 @@ const MAX_LOOKUP_IMAGES: usize = 32;
 pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
     let options = ReadOptions {
         include_rename_token: true,
+        include_absent: true,
         ..ReadOptions::default()
     };
     for batch in images.chunks_mut(MAX_LOOKUP_IMAGES) {

@@ -1,4 +1,4 @@
-//! Transfers an image's data from a renamed file's old ID to its new one.
+//! Transfers an image's data from a renamed file's old ID to its new one, or back to a file that has returned.
 //!
 //! Attributes are copied directly. User-supplied embeddings and decisions about duplicates are copied through an opaque
 //! rename token from the server.
@@ -7,16 +7,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_client::ClientError;
 use omma_client::proto::Image;
 
-use super::near_duplicate::is_near_duplicate;
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
 use crate::changes::renames::best_rename_sources;
+use crate::lookup::FoundImages;
 use crate::sources::listing::SourceFile;
 
-/// A file may have been renamed from either of two IDs. `--prune` keeps both images until the file is stored.
+/// A file may have been renamed from either of two IDs.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "ambiguous rename: the file matches both {0} and {1}, whose attributes differ; set its attributes with \
@@ -27,7 +26,7 @@ pub(super) struct AmbiguousRename(String, String);
 impl Uploader<'_> {
     /// Returns the attributes that a file inherits. They replace any attributes that are stored under the file's ID.
     ///
-    /// - A renamed file inherits the attributes of one of its `previous_ids`.
+    /// - A file that was renamed or has returned inherits the attributes of one of its `sources`.
     /// - A new file that reuses the old name of a renamed file gets an empty set of attributes.
     /// - A new frame inherits the attributes of its video.
     ///
@@ -35,36 +34,33 @@ impl Uploader<'_> {
     pub(super) async fn inherited_attributes(
         &self,
         hashed_file: &HashedFile,
-        previous_ids: &[String],
+        sources: &[Image],
         stored_images: &HashMap<String, Image>,
-    ) -> Result<Result<Option<Attributes>, AmbiguousRename>, ClientError> {
+    ) -> Result<Option<Attributes>, AmbiguousRename> {
         let id = &hashed_file.file.id;
         let is_stored = stored_images
             .get(id)
             .is_some_and(|image| image.content_digest == hashed_file.digest.as_bytes());
-        if self.replaces_attributes(id) || (is_stored && !self.settings.sync_state.is_renamed(id)) {
-            return Ok(Ok(None));
+        if self.replaces_attributes(id) {
+            return Ok(None);
         }
 
-        // `previous_attributes` returns `Ok(None)` if this file is not the result of a rename.
-        Ok(
-            match self.previous_attributes(hashed_file, previous_ids, stored_images) {
-                Ok(None) if is_stored => Ok(None),
-                // The ID is new. A frame or page inherits the attributes of its container, the video or document. For
-                // any other image, `container_attributes` is empty.
-                Ok(None) if !stored_images.contains_key(id) => Ok(Some(hashed_file.container_attributes.clone())),
-                // The ID has different content now. Clear its attributes if they belong to a file that has moved away.
-                Ok(None) => Ok(self.has_moved(hashed_file, stored_images).await?.then(Attributes::new)),
-                result => result,
-            },
-        )
+        Ok(match self.previous_attributes(hashed_file, sources)? {
+            Some(attributes) => Some(self.apply_include_expired(attributes)),
+            None if is_stored => None,
+            // The ID is new. A frame or page inherits the attributes of its container, the video or document. For any
+            // other image, `container_attributes` is empty.
+            None if !stored_images.contains_key(id) => Some(hashed_file.container_attributes.clone()),
+            // The ID has different content now. Clear its attributes if they belong to a file that has moved away.
+            None => self.has_moved(hashed_file, stored_images).await.then(Attributes::new),
+        })
     }
 
     /// Returns the rename token of the image that a file was renamed from, or an empty token.
     pub(super) fn rename_token(
         &self,
         hashed_file: &HashedFile,
-        previous_ids: &[String],
+        sources: &[Image],
         stored_images: &HashMap<String, Image>,
     ) -> Vec<u8> {
         if stored_images
@@ -74,27 +70,46 @@ impl Uploader<'_> {
             return Vec::new();
         }
 
-        let candidates = self
-            .rename_sources(hashed_file, previous_ids, stored_images)
-            .into_iter()
-            .map(|image| image.rename_token);
+        let candidates = sources.iter().map(|image| image.rename_token.clone());
         // If several old images are equally likely, choose the longest token, which carries the most data.
         candidates.max_by_key(Vec::len).unwrap_or_default()
     }
 
-    /// Returns the images that a file was most likely renamed from.
-    fn rename_sources(
+    /// Returns the images from which a file inherits: the one that it had before it went missing, or those that it was
+    /// most likely renamed from.
+    pub(super) fn rename_sources(
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored_images: &HashMap<String, Image>,
+        found: &FoundImages,
+    ) -> Vec<Image> {
+        let id = &hashed_file.file.id;
+        let has_same_content = |image: &&Image| image.content_digest == hashed_file.digest.as_bytes();
+        let entry = self.settings.sync_state.last_entry(id);
+        let was_renamed = entry.is_some_and(|entry| entry.is_renamed);
+        if found.stored.get(id).filter(has_same_content).is_some() && !was_renamed {
+            return Vec::new();
+        }
+
+        let others = self.images_under_previous_ids(hashed_file, previous_ids, found);
+        match found.absent.get(id).filter(has_same_content) {
+            Some(own) if others.is_empty() || !(was_renamed || own.attributes.is_empty()) => vec![own.clone()],
+            _ => others,
+        }
+    }
+
+    fn images_under_previous_ids(
+        &self,
+        hashed_file: &HashedFile,
+        previous_ids: &[String],
+        found: &FoundImages,
     ) -> Vec<Image> {
         let sync_state = self.settings.sync_state;
         // The old image may already have been overwritten, in which case the sync state's journal has a copy of it.
         let replaced_images = sync_state.journal.replaced_images(&hashed_file.digest);
         let images = previous_ids
             .iter()
-            .filter_map(|id| sync_state.recorded_stat(id).zip(stored_images.get(id)));
+            .filter_map(|id| Some((sync_state.last_entry(id)?.stat, found.get(id)?)));
         let images = images.filter(|(_, image)| image.content_digest == hashed_file.digest.as_bytes());
         let candidates = replaced_images.iter().map(|(stat, image)| (*stat, image)).chain(images);
         // If an ID occurs twice, the image from the collection comes later and overrides the journal's copy.
@@ -112,10 +127,8 @@ impl Uploader<'_> {
     fn previous_attributes(
         &self,
         hashed_file: &HashedFile,
-        previous_ids: &[String],
-        stored_images: &HashMap<String, Image>,
+        old_images: &[Image],
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let old_images = self.rename_sources(hashed_file, previous_ids, stored_images);
         // The rename is ambiguous if the possible old images have different attributes. Ignore those that have none.
         let mut images = old_images.iter().filter(|image| !image.attributes.is_empty());
         let Some(first_image) = images.next() else {
@@ -130,38 +143,22 @@ impl Uploader<'_> {
     }
 
     /// Returns whether the previous content of a changed file has moved to another file, as opposed to being edited.
-    async fn has_moved(
-        &self,
-        hashed_file: &HashedFile,
-        stored_images: &HashMap<String, Image>,
-    ) -> Result<bool, ClientError> {
+    async fn has_moved(&self, hashed_file: &HashedFile, stored_images: &HashMap<String, Image>) -> bool {
         let id = &hashed_file.file.id;
         let renames = self.settings.renames;
         let Some(old_digest) = stored_images.get(id).map(|image| &image.content_digest) else {
-            return Ok(false);
+            return false;
         };
 
         // Some renames are only guesses, because another file has the old size and modification time. For those,
         // `possible_destinations` lists the matching files, which are read below to confirm the guess. It is `None` if
         // the rename needs no confirmation.
         let possible_destinations = renames.possible_destinations(id);
-        if renames.has_moved(id) && possible_destinations.is_none() {
-            return Ok(true);
-        }
-        if !renames.has_copy(id, old_digest)
-            && !self
+        (renames.has_moved(id) && possible_destinations.is_none())
+            || renames.has_copy(id, old_digest)
+            || self
                 .may_contain_digest(possible_destinations.unwrap_or_default(), old_digest)
                 .await
-        {
-            return Ok(false);
-        }
-
-        // The old content exists in another file, but that may be a backup that was made before an edit. It only counts
-        // as a move if the new content looks different.
-        match &hashed_file.bytes {
-            Some(bytes) => Ok(!is_near_duplicate(self.omma, self.collection, id, bytes.clone()).await?),
-            None => Ok(renames.has_moved(id)),
-        }
     }
 
     /// Returns whether any of `files` has this digest or is unreadable.

@@ -15,8 +15,8 @@ use futures::{Stream, StreamExt};
 use indicatif::ProgressBar;
 use omma_client::attributes::boolean;
 use omma_client::proto::new_image::Data;
-use omma_client::proto::{Image, NewImage};
-use omma_client::{ClientError, Omma, ReadOptions};
+use omma_client::proto::{Absence, Image, NewImage};
+use omma_client::{ClientError, Omma};
 use omma_common::attribute_types::convert;
 use omma_common::file_attributes::{is_up_to_date, merge};
 use parking_lot::Mutex;
@@ -29,7 +29,7 @@ use super::{IfStored, SyncStateTrust, UploadSettings, rename_token};
 use crate::attributes::Attributes;
 use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
-use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, images_by_id, needs_first_upload};
+use crate::lookup::{FoundImages, MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, needs_first_upload};
 use crate::pass_results::PassResults;
 use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::unix_nanos;
@@ -107,7 +107,7 @@ struct PendingLookup {
     batch: Vec<HashedFile>,
     /// For each file, the IDs that it may have had before a rename.
     previous_ids: Vec<Vec<String>>,
-    task: JoinHandle<Result<Vec<Image>, ClientError>>,
+    task: JoinHandle<Result<FoundImages, ClientError>>,
 }
 
 impl Uploader<'_> {
@@ -182,7 +182,6 @@ impl Uploader<'_> {
     fn start_lookup(&self, batch: Vec<HashedFile>) -> PendingLookup {
         let omma = self.omma.clone();
         let collection = self.collection.to_owned();
-        let ids = batch.iter().map(|hashed_file| hashed_file.file.id.clone()).collect();
         for HashedFile { file, digest, .. } in &batch {
             let is_new = !self.settings.sync_state.has_digest(&file.id, digest.as_bytes());
             self.settings.renames.record_digest(&file.id, digest, is_new);
@@ -194,26 +193,15 @@ impl Uploader<'_> {
                 .find_previous_ids(self.settings.sync_state, &hashed_file.digest, &hashed_file.file)
         };
         let previous_ids: Vec<_> = batch.iter().map(find_previous_ids).collect();
-        let old_ids: Vec<String> = previous_ids
-            .iter()
-            .flatten()
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .cloned()
-            .collect();
+        let old_ids: BTreeSet<String> = previous_ids.iter().flatten().cloned().collect();
         let digests: HashMap<_, _> = batch
             .iter()
             .map(|hashed_file| (hashed_file.file.id.clone(), hashed_file.digest))
             .collect();
 
         let lookup = async move {
-            let mut stored_images = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
-            for ids in old_ids.chunks(MAX_LOOKUP_IMAGES) {
-                stored_images.extend(
-                    omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default())
-                        .await?,
-                );
-            }
+            let ids: BTreeSet<_> = digests.keys().chain(&old_ids).cloned().collect();
+            let mut found = FoundImages::fetch(&omma, &collection, &Vec::from_iter(ids)).await?;
 
             // A file that is still in place and unchanged cannot have been renamed, so its image needs no rename token.
             let is_unchanged = |image: &Image| {
@@ -222,9 +210,13 @@ impl Uploader<'_> {
                     .is_some_and(|digest| image.content_digest == digest.as_bytes())
                     && !old_ids.contains(&image.id)
             };
-            let rename_sources = stored_images.iter_mut().filter(|image| !is_unchanged(image)).collect();
-            rename_token::fetch(&omma, &collection, rename_sources).await?;
-            Ok(stored_images)
+            let stored = found.stored.values_mut().filter(|image| !is_unchanged(image));
+            let missing = found
+                .absent
+                .values_mut()
+                .filter(|image| image.absence() == Absence::Missing);
+            rename_token::fetch(&omma, &collection, stored.chain(missing).collect()).await?;
+            Ok(found)
         };
         PendingLookup {
             batch,
@@ -304,25 +296,22 @@ impl Uploader<'_> {
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
-        stored_images: &HashMap<String, Image>,
-    ) -> Result<Option<Attributes>, ClientError> {
+        sources: &[Image],
+        found: &FoundImages,
+    ) -> Option<Attributes> {
         let id = &hashed_file.file.id;
-        let image = stored_images.get(&hashed_file.file.id);
-        // Do not upload an image again if the server has deleted it at the end of its time to live.
-        if self
-            .has_expired(id, &hashed_file.digest, previous_ids, stored_images)
-            .await
-        {
+        let image = found.stored.get(id);
+        if self.stays_expired(id, &hashed_file.digest, previous_ids, found) {
             let mut results = self.results.lock();
             results.expired.add(id);
             results.indexed.push((
                 id.clone(),
                 IndexedFile {
-                    is_expired: true,
+                    may_have_expired: !found.absent.contains_key(id),
                     ..hashed_file.to_state_entry()
                 },
             ));
-            return Ok(None);
+            return None;
         }
 
         // Overwriting different content needs permission, unless the stored image has only an embedding and is still
@@ -332,25 +321,26 @@ impl Uploader<'_> {
             && !self.may_replace(id, &old_version.content_digest).await
         {
             self.results.lock().conflicts.push(id.clone());
-            return Ok(None);
+            return None;
         }
 
-        let attributes = match self
-            .inherited_attributes(hashed_file, previous_ids, stored_images)
-            .await?
-        {
+        let attributes = match self.inherited_attributes(hashed_file, sources, &found.stored).await {
             Ok(inherited) => self.attributes_to_send(hashed_file, inherited, image),
             Err(error) => {
                 self.results.lock().failures.push(Failure {
                     id: id.clone(),
                     reason: error.to_string(),
                 });
-                return Ok(None);
+                return None;
             }
         };
 
         let mut results = self.results.lock();
-        if attributes.is_some() {
+        results.record_rename_sources(id, sources);
+        if let Some(attributes) = &attributes {
+            if image.is_none() && self.is_expiry_time_past(attributes) == Some(true) {
+                results.expired_ids.insert(id.clone());
+            }
             if image.is_some() && old_version.is_none() {
                 results.attribute_update_ids.insert(id.clone());
             }
@@ -359,12 +349,12 @@ impl Uploader<'_> {
             }
         } else if self.settings.reencode {
             results.reencode_ids.insert(id.clone());
-            return Ok(image.map(|image| image.attributes.clone()));
+            return image.map(|image| image.attributes.clone());
         } else {
             results.indexed.push((id.clone(), hashed_file.to_state_entry()));
             results.unchanged_count += 1;
         }
-        Ok(attributes)
+        attributes
     }
 
     /// Uploads the new and changed files of a batch. Returns `false` if the ingest stream has closed.
@@ -375,10 +365,11 @@ impl Uploader<'_> {
             task,
         } = pending;
         // Joining the lookup task only fails while the runtime shuts down.
-        let Ok(stored_images) = task.await else {
+        let Ok(found) = task.await else {
             return Ok(false);
         };
-        let stored_images = images_by_id(stored_images?);
+        let found = found?;
+        let stored_images = &found.stored;
         let sync_state = self.settings.sync_state;
 
         let mut uploads = Vec::new();
@@ -388,28 +379,27 @@ impl Uploader<'_> {
             let image = stored_images.get(&hashed_file.file.id);
             clear_stale_metadata(&mut hashed_file, image);
             let id = &hashed_file.file.id;
-            let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &stored_images).await? else {
+            let sources = self.rename_sources(&hashed_file, &previous_ids, &found);
+            let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &sources, &found).await else {
                 self.progress.inc(1);
                 continue;
             };
 
             // Remember an image that is about to be overwritten. If its old file turns out to have been renamed, that
             // file can then still inherit the attributes.
-            if let Some(old_image) = stored_images.get(id)
+            if let Some(old_image) = found.get(id)
                 && old_image.content_digest != hashed_file.digest.as_bytes()
-                && let Some(old_stat) = sync_state.recorded_stat(id)
+                && let Some(old_entry) = sync_state.last_entry(id)
             {
-                replaced_images.push((old_stat, old_image.clone()));
+                replaced_images.push((old_entry.stat, old_image.clone()));
             }
             journal_entries.push((id.clone(), hashed_file.to_state_entry()));
-            // Make the write conditional, because another client may change the image after the lookup.
-            let if_match = stored_images
-                .get(id)
-                .map(|image| image.etag.clone())
-                .unwrap_or_default();
-            let if_absent = !stored_images.contains_key(id);
+            // Make the write conditional, because another client may change or delete the image after the lookup.
+            let expected = found.get(id).filter(|image| image.absence() != Absence::Expired);
+            let if_match = expected.map(|image| image.etag.clone()).unwrap_or_default();
+            let if_absent = expected.is_none();
             let reencode = self.settings.reencode;
-            let rename_token = self.rename_token(&hashed_file, &previous_ids, &stored_images);
+            let rename_token = self.rename_token(&hashed_file, &sources, stored_images);
             let image = NewImage {
                 attributes,
                 rename_token,
@@ -426,7 +416,7 @@ impl Uploader<'_> {
             sync_state.journal.append(&journal_entries, replaced_images).await;
         }
         // Where possible, update only the attributes of the stored image. The files that are returned need an upload.
-        let uploads = self.update_in_place(uploads, &stored_images).await?;
+        let uploads = self.update_in_place(uploads, stored_images).await?;
 
         let load_content = |(hashed_file, image): (HashedFile, NewImage)| async move {
             let file_attributes = hashed_file.file_metadata.clone();
@@ -510,12 +500,7 @@ impl Uploader<'_> {
             }
             // Neither the file nor the collection has changed, and no attributes or sidecars need to be compared.
             (Some(_), SyncStateTrust::Full) if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() => {
-                let mut results = self.results.lock();
-                if sync_state.has_expired(&file.id) {
-                    results.expired.add(&file.id)
-                } else {
-                    results.unchanged_count += 1
-                }
+                self.results.lock().unchanged_count += 1;
                 self.progress.inc(1);
                 None
             }

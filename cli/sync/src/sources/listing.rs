@@ -88,8 +88,6 @@ pub(crate) struct Listing {
     pub(crate) skipped: SkippedFiles,
     /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     pub(crate) unknown_prefixes: Vec<String>,
-    /// Whether any folder is unreadable, in which case missing files may have been moved there.
-    pub(crate) has_unreadable_folder: bool,
     /// The IDs of files and folders that exist but are not indexed, such as hidden files. Their images are never
     /// pruned. Matches of `--exclude` are not listed here.
     pub(crate) ignored: Vec<String>,
@@ -98,8 +96,6 @@ pub(crate) struct Listing {
     /// The IDs of files that have disappeared since the previous listing. They do not count as deleted yet, because
     /// some programs briefly delete a file while saving it.
     pub(crate) recently_removed: Vec<String>,
-    /// The ID prefixes of subfolders that contain no image or video at any depth.
-    pub(crate) empty_folders: Vec<String>,
     /// If only a subfolder of an indexed folder was listed, the ID prefix of that subfolder. Otherwise empty.
     pub(crate) subfolder_prefix: String,
 }
@@ -255,7 +251,6 @@ pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
         walk.listing.find_sidecars(|path| walk.sidecars.contains(path));
         walk.listing.find_subtitles(&walk.sidecars);
     }
-    walk.listing.empty_folders = walk.empty_folders();
     walk.listing.finish()
 }
 
@@ -319,8 +314,6 @@ struct FolderWalk<'a> {
     subfolder_path: PathBuf,
     /// The canonical paths of the visited folders.
     visited_folders: HashSet<PathBuf>,
-    /// The paths of the visited folders relative to the indexed folder.
-    folders: Vec<PathBuf>,
     /// The relative and canonical paths of the linked folders that remain to be visited.
     pending_links: VecDeque<(PathBuf, PathBuf)>,
     /// The canonical paths of possible sidecars.
@@ -334,7 +327,6 @@ impl<'a> FolderWalk<'a> {
             listing: Listing::default(),
             subfolder_path: PathBuf::new(),
             visited_folders: HashSet::new(),
-            folders: Vec::new(),
             pending_links: VecDeque::new(),
             sidecars: HashSet::new(),
         }
@@ -357,15 +349,12 @@ impl<'a> FolderWalk<'a> {
             match entry {
                 Ok(entry) => {
                     let relative_path = to_relative(entry.path());
-                    if self.visit_entry(&relative_path, &entry) {
-                        self.folders.push(relative_path);
-                    } else if entry.file_type().is_dir() {
+                    if !self.visit_entry(&relative_path, &entry) && entry.file_type().is_dir() {
                         entries.skip_current_dir();
                     }
                 }
                 Err(error) => {
                     let path = error.path().unwrap_or(canonical);
-                    self.listing.has_unreadable_folder = true;
                     self.record_failure(path.display().to_string(), &to_relative(path), &error);
                 }
             }
@@ -378,26 +367,6 @@ impl<'a> FolderWalk<'a> {
             .skipped
             .add(SkipReason::LinkedFolder, &relative_path.to_string_lossy());
         self.listing.ignored.push(self.id(relative_path));
-    }
-
-    /// Computes [`Listing::empty_folders`]. An empty folder may be the mount point of a drive that is not mounted, so
-    /// its images are protected from pruning. Such a mount point may still hold stray files, such as a `.DS_Store` or
-    /// a zero-byte `folder.jpg`, so only images and containers with content make a folder non-empty.
-    fn empty_folders(&self) -> Vec<String> {
-        let files = self
-            .listing
-            .files
-            .iter()
-            .chain(&self.listing.containers)
-            .filter(|file| file.stat.bytes > 0);
-        let non_empty_folders: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
-        let is_empty =
-            |folder: &&PathBuf| !folder.as_os_str().is_empty() && !non_empty_folders.contains(folder.as_path());
-        self.folders
-            .iter()
-            .filter(is_empty)
-            .map(|folder| format!("{}/", self.id(folder)))
-            .collect()
     }
 
     /// Adds an entry to the listing, and returns whether it is a folder to descend into.
@@ -433,7 +402,6 @@ impl<'a> FolderWalk<'a> {
                 // Pipes, sockets and devices.
                 Ok(_) => self.listing.ignored.push(self.id(relative_path)),
                 Err(error) => {
-                    self.listing.has_unreadable_folder = true;
                     self.record_failure(relative_path.display().to_string(), relative_path, &error);
                 }
             }

@@ -9,7 +9,7 @@ use crate::sources::file_stat::FileStat;
 const MTIME_RESOLUTION_NANOS: u64 = 2_000_000_000;
 /// In the text format, this suffix of the modification time stands for `must_reread`.
 const REREAD_FLAG: &str = "~";
-/// In the text format, this suffix of the digest stands for `is_expired`.
+/// In the text format, this suffix of the digest stands for `may_have_expired`.
 const EXPIRED_FLAG: &str = "!";
 /// In the text format, this suffix of the size stands for `is_renamed`.
 const RENAMED_FLAG: &str = ">";
@@ -22,9 +22,9 @@ pub(crate) struct IndexedFile {
     pub(crate) digest: blake3::Hash,
     /// Whether the next run must read the file even if its size and modification time are unchanged.
     pub(crate) must_reread: bool,
-    /// Whether the image is assumed to have expired, because it has disappeared from a collection that deletes images
-    /// at their expiration time.
-    pub(crate) is_expired: bool,
+    /// Whether the entry dates from version 3 of the sync state, in a collection whose images expire. Servers did not
+    /// remember expired images then, so the image counts as expired if the server knows nothing about it.
+    pub(crate) may_have_expired: bool,
     /// Whether the file has been renamed. An image's ID is derived from its path, so the attributes were copied to a
     /// new image ID. The attributes that remain under this entry's ID may be stale.
     pub(crate) is_renamed: bool,
@@ -36,7 +36,7 @@ impl IndexedFile {
             stat,
             digest,
             must_reread: false,
-            is_expired: false,
+            may_have_expired: false,
             is_renamed: false,
         }
     }
@@ -59,12 +59,12 @@ impl IndexedFile {
             stat,
             digest,
             must_reread,
-            is_expired,
+            may_have_expired,
             is_renamed,
         } = self;
         let renamed = if *is_renamed { RENAMED_FLAG } else { "" };
         let reread = if *must_reread { REREAD_FLAG } else { "" };
-        let expired = if *is_expired { EXPIRED_FLAG } else { "" };
+        let expired = if *may_have_expired { EXPIRED_FLAG } else { "" };
         format!(
             "{}{renamed} {}{reread} {}{expired} {id}\n",
             stat.bytes,
@@ -81,7 +81,7 @@ impl IndexedFile {
         let digest = words.next()?;
 
         let must_reread = mtime_nanos.ends_with(REREAD_FLAG);
-        let is_expired = digest.ends_with(EXPIRED_FLAG);
+        let may_have_expired = digest.ends_with(EXPIRED_FLAG);
         let is_renamed = bytes.ends_with(RENAMED_FLAG);
 
         let bytes = bytes.trim_end_matches(RENAMED_FLAG).parse().ok()?;
@@ -96,7 +96,7 @@ impl IndexedFile {
                 stat,
                 digest,
                 must_reread,
-                is_expired,
+                may_have_expired,
                 is_renamed,
             },
         ))
@@ -117,7 +117,7 @@ mod tests {
         let plain = IndexedFile::new(stat, digest);
         let marked = IndexedFile {
             must_reread: true,
-            is_expired: true,
+            may_have_expired: true,
             is_renamed: true,
             ..plain.clone()
         };

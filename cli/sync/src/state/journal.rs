@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::indexed_file::IndexedFile;
+use super::state_files::create_state_folder;
 use crate::sources::file_stat::FileStat;
 
 /// Starts each line that describes a replaced image.
@@ -68,7 +69,7 @@ impl Journal {
 
         let Some(file) = self.file.clone() else { return };
         let append = move || {
-            std::fs::create_dir_all(file.parent().unwrap_or(Path::new(".")))?;
+            create_state_folder(&file)?;
             let mut options = std::fs::File::options();
             #[cfg(unix)]
             std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
@@ -89,6 +90,13 @@ impl Journal {
     /// Returns the replaced images with this content digest, oldest first.
     pub(crate) fn replaced_images(&self, digest: &blake3::Hash) -> Vec<ReplacedImage> {
         self.replaced.lock().get(digest.as_slice()).cloned().unwrap_or_default()
+    }
+
+    /// Returns the image with this ID and content digest as it was when it was last replaced.
+    pub(crate) fn last_replaced_image(&self, id: &str, digest: &[u8]) -> Option<Image> {
+        let replaced = self.replaced.lock();
+        let (_, image) = replaced.get(digest)?.iter().rfind(|(_, image)| image.id == id)?;
+        Some(image.clone())
     }
 
     /// Keeps only the replaced images for which `is_needed` returns `true`, given the old file's size and modification

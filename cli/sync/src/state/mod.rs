@@ -2,5 +2,6 @@
 
 pub(crate) mod indexed_file;
 mod journal;
+mod pruned_file;
 pub(crate) mod state_files;
 pub(crate) mod sync_state;

@@ -6,8 +6,9 @@
 //! the file's path in the indexed folder.
 
 use std::collections::HashSet;
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
@@ -72,9 +73,15 @@ pub(crate) fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
     temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
+/// Creates the folder of a sync state or a journal. Only its owner may open it.
+pub(super) fn create_state_folder(state_path: &Path) -> std::io::Result<()> {
+    let folder = state_path.parent().unwrap_or(Path::new("."));
+    DirBuilder::new().recursive(true).mode(0o700).create(folder)
+}
+
 /// Creates a sync state's folder, and locks it against other runs until the returned file is dropped.
 pub(crate) fn lock_state_folder(state_path: &Path) -> std::io::Result<File> {
-    std::fs::create_dir_all(state_path.parent().unwrap_or(Path::new(".")))?;
+    create_state_folder(state_path)?;
     let lock = File::create(state_path.with_file_name(".lock"))?;
     // Continue without the lock if locking fails, because some network drives do not support it.
     let _ = lock.lock();

@@ -23,6 +23,7 @@ use tokio::sync::OnceCell;
 
 use super::indexed_file::IndexedFile;
 use super::journal::Journal;
+use super::pruned_file::PrunedFile;
 use super::state_files::{images_of_other_folders, lock_state_folder, read_stat, state_file_path, write_atomically};
 use crate::ids::{container_id, source_file_id};
 use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
@@ -33,7 +34,9 @@ use crate::sources::listing::SourceFile;
 
 /// The first line of the file. Files of unknown versions are ignored. Increase the version when the format of a line
 /// changes, or the way in which images are downscaled, because the recorded digests are hashes of the uploaded bytes.
-const HEADER: &str = "omma indexed 3";
+const HEADER: &str = "omma indexed 4";
+/// Version 3 has no pruned files, and was written before servers remembered expired images.
+const HEADER_OF_VERSION_3: &str = "omma indexed 3";
 /// Starts each line that describes a container. The file format uses the word "video" for all kinds of containers.
 const CONTAINER_TAG: &str = "video ";
 /// Starts the third line, which holds the ID prefix.
@@ -58,8 +61,10 @@ pub(crate) struct SyncState {
     collection_digest: Vec<u8>,
     /// The indexed files and container parts, by image ID.
     pub(crate) indexed: HashMap<String, IndexedFile>,
-    /// The attribute that holds each image's expiration time. Empty if the collection's images never expire.
-    pub(crate) expiry_attribute: String,
+    /// The entries whose images were pruned recently, by image ID. No ID is also in `indexed`.
+    pub(crate) pruned: HashMap<String, PrunedFile>,
+    /// Whether the collection had an expiry attribute when the sync state was opened.
+    can_expire: bool,
     /// The containers that were read completely.
     containers: HashMap<String, IndexedContainer>,
     /// The sync state file's size and modification time when this run last read or wrote it. Detects writes by
@@ -96,6 +101,7 @@ impl SyncState {
             folder,
             prefix: prefix.to_owned(),
             journal,
+            can_expire: !collection.expiry_attribute.is_empty(),
             ..Self::default()
         };
         sync_state.collection_digest = sync_state.reload().unwrap_or_default();
@@ -110,8 +116,19 @@ impl SyncState {
         if self.state_file_stat == Some(state_file_stat) {
             return None;
         }
-        let mut saved_state = parse(&std::fs::read_to_string(file).ok()?)?;
+        let text = std::fs::read_to_string(file).ok()?;
+        let mut saved_state = parse(&text)?;
+        if text.starts_with(HEADER_OF_VERSION_3) {
+            for file in saved_state.indexed.values_mut() {
+                file.may_have_expired = self.can_expire;
+            }
+        }
 
+        saved_state.pruned.retain(|id, _| !self.dirty_ids.contains(id));
+        saved_state
+            .pruned
+            .extend(self.pruned.extract_if(|id, _| self.dirty_ids.contains(id)));
+        self.pruned = saved_state.pruned;
         saved_state.indexed.retain(|id, _| !self.dirty_ids.contains(id));
         saved_state
             .indexed
@@ -125,7 +142,9 @@ impl SyncState {
 
     /// Adds or replaces files.
     fn insert_entries(&mut self, files: impl IntoIterator<Item = (String, IndexedFile)>) {
-        for (id, file) in files {
+        for (id, mut file) in files {
+            file.may_have_expired |= self.may_have_expired(&id, &file.digest);
+            self.pruned.remove(&id);
             self.dirty_ids.insert(id.clone());
             self.indexed.insert(id, file);
         }
@@ -141,7 +160,6 @@ impl SyncState {
 
     /// Prepares the sync state for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
     pub(crate) async fn begin_pass(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
-        self.expiry_attribute.clone_from(&collection.expiry_attribute);
         self.other_folder_images = OnceCell::new();
         if self.reload().is_some() {
             // A concurrent run has saved entries that this run has not verified, so mark the digest as unknown.
@@ -281,9 +299,15 @@ impl SyncState {
             .is_some_and(|indexed| indexed.digest.as_bytes() == digest)
     }
 
-    /// Returns whether an image is recorded as expired.
-    pub(crate) fn has_expired(&self, id: &str) -> bool {
-        !self.expiry_attribute.is_empty() && self.indexed.get(id).is_some_and(|file| file.is_expired)
+    /// Returns the entry of a file that is indexed, or whose image was pruned recently.
+    pub(crate) fn last_entry(&self, id: &str) -> Option<&IndexedFile> {
+        self.indexed.get(id).or_else(|| Some(&self.pruned.get(id)?.file))
+    }
+
+    /// Returns whether `id` is recorded with this digest and with [`IndexedFile::may_have_expired`].
+    pub(crate) fn may_have_expired(&self, id: &str, digest: &blake3::Hash) -> bool {
+        self.last_entry(id)
+            .is_some_and(|file| file.may_have_expired && file.digest == *digest)
     }
 
     /// Returns whether the file that had this ID has been renamed.
@@ -295,6 +319,10 @@ impl SyncState {
     pub(crate) fn mark_renamed<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
             self.update(id, |file| file.is_renamed = true);
+            if let Some(pruned) = self.pruned.get_mut(id) {
+                pruned.file.is_renamed = true;
+                self.dirty_ids.insert(id.clone());
+            }
         }
     }
 
@@ -317,7 +345,8 @@ impl SyncState {
     /// Moves the results of a pass into the sync state.
     pub(crate) fn apply_results(&mut self, results: &mut PassResults) {
         // Conflicts are files that were not uploaded because their IDs may belong to another folder.
-        self.forget(results.deleted_parts.iter().chain(&results.conflicts));
+        self.forget(&results.conflicts);
+        self.mark_pruned(&results.deleted_parts);
         let now = unix_nanos(SystemTime::now());
         self.insert_entries(
             results
@@ -352,6 +381,9 @@ impl SyncState {
     pub(crate) fn merge(&mut self, mut old_state: Self) -> std::io::Result<()> {
         old_state.indexed.retain(|id, _| !self.indexed.contains_key(id));
         self.insert_entries(old_state.indexed);
+        old_state.pruned.retain(|id, _| self.last_entry(id).is_none());
+        self.dirty_ids.extend(old_state.pruned.keys().cloned());
+        self.pruned.extend(old_state.pruned);
         old_state.containers.extend(self.containers.drain());
         self.containers = old_state.containers;
         self.journal
@@ -376,13 +408,14 @@ impl SyncState {
         self.journal.retain_replaced_images(is_needed);
     }
 
-    /// Records that a file and its image are both gone. If images can expire, the entry is kept, so that the file still
-    /// counts as expired if it reappears.
-    pub(crate) fn mark_gone(&mut self, id: &String) {
-        if self.expiry_attribute.is_empty() {
-            self.forget([id])
-        } else {
-            self.update(id, |file| file.is_expired = true)
+    /// Records that these images have left the collection because their files are missing.
+    pub(crate) fn mark_pruned<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
+        let now = SystemTime::now();
+        for id in ids {
+            if let Some(file) = self.indexed.get(id).cloned() {
+                self.forget([id]);
+                self.pruned.insert(id.clone(), PrunedFile::new(file, now));
+            }
         }
     }
 
@@ -410,14 +443,16 @@ impl SyncState {
             // A concurrent run has saved entries that this run has not verified, so mark the digest as unknown.
             self.collection_digest.clear();
         }
+        let now = SystemTime::now();
+        self.pruned.retain(|_, pruned| pruned.may_return(now));
         write_atomically(&file, &self.serialize())?;
         self.state_file_stat = read_stat(&file);
         self.dirty_ids = HashSet::new();
         write_atomically(&journal, &self.journal.serialize())
     }
 
-    /// Formats the sync state as lines: the header, the collection digest, the ID prefix, the folder, each container
-    /// and file, and a checksum. IDs never contain line breaks.
+    /// Formats the sync state as lines: the header, the collection digest, the ID prefix, the folder, each container,
+    /// file and pruned file, and a checksum. IDs never contain line breaks.
     fn serialize(&self) -> String {
         let mut text = format!(
             "{HEADER}\n{}\n{PREFIX_TAG}{}\n",
@@ -437,6 +472,7 @@ impl SyncState {
             text += &format!("{CONTAINER_TAG}{bytes} {mtime_nanos} {part_count} {sidecar_fingerprint} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.serialize(id)));
+        text.extend(self.pruned.iter().map(|(id, pruned)| pruned.serialize(id)));
         let checksum = blake3::hash(text.as_bytes());
         text + &format!("{CHECKSUM_TAG}{checksum}\n")
     }
@@ -468,7 +504,7 @@ fn parse_container_line(line: &str) -> Option<(String, IndexedContainer)> {
 
 fn parse(text: &str) -> Option<SyncState> {
     let (header, body) = text.split_once('\n')?;
-    if header != HEADER {
+    if header != HEADER && header != HEADER_OF_VERSION_3 {
         return None;
     }
 
@@ -485,6 +521,7 @@ fn parse(text: &str) -> Option<SyncState> {
             .filter(|_| has_valid_checksum(text))
             .unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
+        pruned: lines.lines().filter_map(PrunedFile::parse).collect(),
         containers: lines.lines().filter_map(parse_container_line).collect(),
         ..SyncState::default()
     })

@@ -95,6 +95,7 @@ impl Restrict for node::GetImagesRequest {
             consistency: _,
             min_applied_index: _,
             client: _,
+            include_absent: _,
         } = self;
         ids.retain(|id| view.namespace.contains(id));
         view.mask_fields(field_ids);

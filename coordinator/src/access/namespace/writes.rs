@@ -81,6 +81,7 @@ impl Namespace {
             collection_uid: _,
             if_match,
             external_versions,
+            as_missing: _,
         } = request;
         let mut all_ids = ids.iter().chain(if_match.keys()).chain(external_versions.keys());
         all_ids.try_for_each(|id| self.check_id(id))

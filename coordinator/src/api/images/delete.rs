@@ -51,6 +51,7 @@ pub(crate) async fn delete_images(
                         request_id: write_id.request_id.clone(),
                         if_match: select_entries(&request.if_match, &ids),
                         external_versions: select_entries(&request.external_versions, &ids),
+                        as_missing: request.as_missing,
                     };
                     let result = send_to_leader(context.cluster(), group, context.deadline, request).await;
                     ((group, ids), result)

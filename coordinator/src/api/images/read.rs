@@ -8,7 +8,7 @@ use std::sync::Arc;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_COUNTED_ATTRIBUTES, MAX_PAGE_BYTES};
 use omma_common::schema::image::ImageSelection;
-use omma_proto::internal::v1::GroupImage;
+use omma_proto::internal::v1::{GetImagesRequest, GroupImage};
 use omma_proto::v1 as pb;
 
 use crate::cluster_map::Collection;
@@ -72,12 +72,19 @@ pub(crate) async fn batch_get_images(
     } else {
         get::BATCH_SIZE_WITHOUT_BLOBS
     };
-    let field_ids = selection.field_ids(collection.schema());
+    let template = GetImagesRequest {
+        field_ids: selection.field_ids(collection.schema()),
+        include_absent: request.include_absent,
+        ..GetImagesRequest::default()
+    };
 
     let mut images = Vec::new();
     let mut page_bytes = 0;
     for (batch_index, ids) in request.ids.chunks(batch_size).enumerate() {
-        let mut stored_images = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
+        let mut stored_images = get::images_with_options(reader, ids, &template)
+            .await?
+            .into_iter()
+            .peekable();
         for (offset, id) in ids.iter().enumerate() {
             // The images arrive in the order of `ids`, but IDs that do not exist are left out.
             let Some(image) = stored_images.next_if(|image| image.id == *id) else {

@@ -1,5 +1,6 @@
 //! Tests of interactions between features, such as field kinds, backups, duplicates and subscriptions.
 
+mod absent_images;
 mod backups;
 mod content;
 mod facet_counts;

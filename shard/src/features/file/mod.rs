@@ -1,6 +1,7 @@
 //! Computes an image's file attributes, such as its format and capture time. The attributes that the decoder extracts
 //! from the image file are merged with the attributes that clients supply.
 
+use omma_common::file_attributes::FROM_INDEXER;
 use omma_common::schema::FieldView;
 use omma_common::schema::file_value::StoredFileAttributes;
 
@@ -34,6 +35,9 @@ impl Deriver for FileMetadataDeriver {
             // that were sent in the current request are merged last.
             file.merge(image.inherited_file_attributes.clone());
             file.merge(image.sent_file_attributes.clone());
+            if image.sent_file_attributes.contains_key(FROM_INDEXER) {
+                file.mark_as_from_folder();
+            }
             file.apply_gps_setting(image.keep_gps);
             Ok(file.encode())
         })

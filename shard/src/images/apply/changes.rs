@@ -198,7 +198,7 @@ impl<'a> PendingChanges<'a> {
             Command::Upsert(upsert) => self.upsert(uid, log_index, upsert),
             Command::SetFields(set) => self.set_fields(uid, log_index, set),
             Command::Delete(delete) => self.delete(uid, log_index, delete),
-            Command::ExpireTombstones(expired) => self.expire_tombstones(uid, expired),
+            Command::ExpireTombstones(expired) => self.expire_tombstones(uid, log_index, expired),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
             Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(log_index, &step)),
             Command::ResetSlots(reset) => Ok(self.reset_slots(log_index, &reset)),

@@ -81,6 +81,9 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
 fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
     hash_bytes(hasher, id.as_bytes());
     hash_external_version(hasher, delete.external_versions.get(id).copied());
+    if delete.as_missing {
+        hash_bytes(hasher, b"missing");
+    }
     if let Some(etag) = delete.expected_etags.get(id) {
         hash_bytes(hasher, etag.as_bytes());
     }

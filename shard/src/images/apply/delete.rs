@@ -3,7 +3,7 @@
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema, Tombstone};
+use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema};
 use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
@@ -88,7 +88,7 @@ impl PendingChanges<'_> {
 
 impl CollectionWriter<'_, '_> {
     /// Deletes the image at `position` of the command, and returns `Updated` if there was one. Leaves a tombstone if
-    /// the deletion or the image has an external version.
+    /// anything must be remembered.
     fn delete(&mut self, log_index: u64, delete: &DeleteRecords, position: usize) -> Result<WriteEffect, StateError> {
         let id = &delete.ids[position];
         let requested_version = delete.external_versions.get(id).copied();
@@ -96,27 +96,20 @@ impl CollectionWriter<'_, '_> {
             return Ok(WriteEffect::Stale);
         }
         let document = self.find_document(id)?;
-        if !meets_preconditions(schema_of(self.collection), document.as_ref(), delete, position) {
+        if !meets_preconditions(schema_of(self.collection), document.as_ref(), delete, position)
+            && !self.has_absent_image(id, delete.expected_etags.get(id))?
+        {
             return Ok(WriteEffect::Unchanged);
         }
 
         let key = keys::version(log_index, position);
-        let (effect, stored_version) = match document {
-            Some(document) => {
-                self.remove(&document);
-                self.log_change_for_move(key, id);
-                (WriteEffect::Updated, document.record.external_version)
-            }
-            None => (WriteEffect::Unchanged, None),
-        };
-        if let Some(external_version) = requested_version.or(stored_version) {
-            self.set_tombstone(&Tombstone {
-                key,
-                id: id.clone(),
-                external_version,
-                create_micros: delete.write_micros,
-            })?;
+        let mut effect = WriteEffect::Unchanged;
+        if let Some(document) = &document {
+            self.remove(document);
+            self.log_change_for_move(key, id);
+            effect = WriteEffect::Updated;
         }
+        self.record_deletion(key, id, document.as_ref(), delete)?;
         Ok(effect)
     }
 }

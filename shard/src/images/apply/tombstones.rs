@@ -1,18 +1,23 @@
-//! Creates, restores and expires tombstones, which remember the external (client-assigned) versions of deleted images.
+//! Creates, restores and expires tombstones, which remember the external (client-assigned) versions of deleted images,
+//! and what remains of [absent images](crate::images::store::absent).
 
-use omma_proto::internal::v1::{ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
+use omma_common::slot::slot_of;
+use omma_proto::internal::v1::{AbsentImage, DeleteRecords, ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
 
 use super::changes::PendingChanges;
 use super::writer::CollectionWriter;
 use crate::group::state_machine::StateError;
-use crate::images::store::keys::Version;
-use crate::images::store::tombstones::{remove_tombstone, tombstone_bytes, write_tombstone};
+use crate::images::store::absent;
+use crate::images::store::keys::{self, MAX_RECORDS_PER_COMMAND, Version};
+use crate::images::store::tombstones::{external_version_of, remove_tombstone, tombstone_bytes, write_tombstone};
+use crate::images::{Document, schema_of};
 
 impl PendingChanges<'_> {
-    /// Removes the tombstones that the leader has found to be past their retention period.
+    /// Removes the tombstones, and forgets the absent images, that the leader has selected.
     pub(super) fn expire_tombstones(
         &mut self,
         uid: u64,
+        log_index: u64,
         command: ExpireTombstones,
     ) -> Result<ImageOutcome, StateError> {
         let collection_exists = self.is_dropped(uid) == Some(false);
@@ -23,17 +28,97 @@ impl PendingChanges<'_> {
                     writer.delete_tombstone(&tombstone);
                 }
             }
+            for (position, key) in (0..MAX_RECORDS_PER_COMMAND).zip(command.absent_image_keys) {
+                if let Some(tombstone) = writer.images().tombstone(key)?
+                    && writer.slots.is_writable(slot_of(&tombstone.id))
+                {
+                    let version = keys::version(log_index, position);
+                    let external_version = external_version_of(&tombstone);
+                    writer.log_change_for_move(version, &tombstone.id);
+                    writer.set_tombstone(version, &tombstone.id, external_version, None, tombstone.create_micros)?;
+                }
+            }
         }
         Ok(ImageOutcome::default())
     }
 }
 
 impl CollectionWriter<'_, '_> {
-    /// Stores a tombstone in place of any earlier one. Its image ID must not have a document.
-    pub(super) fn set_tombstone(&mut self, tombstone: &Tombstone) -> Result<(), StateError> {
-        self.take_tombstone(&tombstone.id)?;
-        write_tombstone(&mut self.staged.batch, self.collection, tombstone);
+    /// Replaces the tombstone of `id`, which must not have a document. If there is nothing to remember, the ID is left
+    /// without a tombstone.
+    fn set_tombstone(
+        &mut self,
+        key: Version,
+        id: &str,
+        external_version: Option<u64>,
+        image: Option<AbsentImage>,
+        create_micros: i64,
+    ) -> Result<(), StateError> {
+        self.take_tombstone(id)?;
+        if external_version.is_none() && image.is_none() {
+            return Ok(());
+        }
+
+        let tombstone = Tombstone {
+            key,
+            id: id.to_owned(),
+            external_version: external_version.unwrap_or_default(),
+            create_micros,
+            image: image.map(|image| AbsentImage {
+                has_external_version: external_version.is_some(),
+                ..image
+            }),
+        };
+        write_tombstone(&mut self.staged.batch, self.collection, &tombstone);
         Ok(())
+    }
+
+    /// Updates the tombstone of `id` after `delete` has taken effect. `removed` is the document that it has removed.
+    pub(super) fn record_deletion(
+        &mut self,
+        key: Version,
+        id: &str,
+        removed: Option<&Document>,
+        delete: &DeleteRecords,
+    ) -> Result<(), StateError> {
+        let requested_version = delete.external_versions.get(id).copied();
+        let (stored_version, image) = match (removed, self.images().find_tombstone(id)?) {
+            (Some(document), _) => {
+                let image = if delete.as_missing {
+                    absent::as_missing(schema_of(self.collection), document)
+                } else if !delete.expiry_attribute.is_empty() {
+                    absent::as_expired(document, &delete.expiry_attribute)
+                } else {
+                    None
+                };
+                (document.record.external_version, image)
+            }
+            (None, Some(tombstone)) if tombstone.image.is_some() => {
+                self.log_change_for_move(key, id);
+                let stored_version = external_version_of(&tombstone);
+                let image = tombstone.image.filter(|_| delete.as_missing).map(|image| AbsentImage {
+                    is_expired: false,
+                    ..image
+                });
+                (stored_version, image)
+            }
+            (None, _) if requested_version.is_none() => return Ok(()),
+            (None, _) => (None, None),
+        };
+        self.set_tombstone(
+            key,
+            id,
+            requested_version.or(stored_version),
+            image,
+            delete.write_micros,
+        )
+    }
+
+    /// Whether `id` has an absent image with the etag `expected`.
+    pub(super) fn has_absent_image(&self, id: &str, expected: Option<&String>) -> Result<bool, StateError> {
+        let Some(expected) = expected else { return Ok(false) };
+        let image = self.images().find_tombstone(id)?.and_then(|tombstone| tombstone.image);
+        Ok(image.is_some_and(|image| absent::etag(schema_of(self.collection), &image) == *expected))
     }
 
     /// Removes the tombstone of an image ID, if it has one, and returns its external version.
@@ -42,7 +127,7 @@ impl CollectionWriter<'_, '_> {
             return Ok(None);
         };
         self.delete_tombstone(&tombstone);
-        Ok(Some(tombstone.external_version))
+        Ok(external_version_of(&tombstone))
     }
 
     /// Stores a tombstone from a backup or another shard group, and deletes any image with its ID.
@@ -56,12 +141,13 @@ impl CollectionWriter<'_, '_> {
             self.remove(&document);
             self.log_change_for_move(version, &record.id);
         }
-        self.set_tombstone(&Tombstone {
-            key: version,
-            id: record.id.clone(),
-            external_version: record.external_version(),
-            create_micros,
-        })
+        let image = (!record.content_digest.is_empty()).then(|| AbsentImage {
+            content_digest: record.content_digest.clone(),
+            values: record.values.clone(),
+            is_expired: record.is_expired,
+            ..AbsentImage::default()
+        });
+        self.set_tombstone(version, &record.id, record.external_version, image, create_micros)
     }
 
     fn delete_tombstone(&mut self, tombstone: &Tombstone) {

@@ -287,7 +287,9 @@ impl CollectionWriter<'_, '_> {
         let Some(new_image) = image_after_write(schema, unexpired.map(Document::as_image_before_write), write) else {
             return Ok(WriteResult::default());
         };
-        if !has_expected_etag(schema, unexpired, write) {
+        if !has_expected_etag(schema, unexpired, write)
+            && !self.has_absent_image(&write.id, write.expected_etag.as_ref())?
+        {
             return Ok(WriteResult::default());
         }
         // An upsert without an image file may replace an image that was uploaded as a file only if the client has set

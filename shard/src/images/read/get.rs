@@ -10,6 +10,7 @@ use omma_common::schema::stored::{is_client_supplied, is_computable_from_thumbna
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord, StoredSchema};
+use omma_proto::v1::Absence;
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
@@ -113,6 +114,7 @@ impl ReadSnapshot {
             etag,
             needs_content,
             values,
+            absence: Absence::Unspecified.into(),
         })
     }
 

@@ -4,6 +4,7 @@
 //! `nearest` runs nearest-neighbor searches, and `neighbors` has their query and result types. `earlier_attempts` looks
 //! up the outcome of a write that is being retried. `skipped` finds the images that background jobs have skipped.
 
+mod absent;
 mod batch;
 pub(super) mod count;
 mod earlier_attempts;

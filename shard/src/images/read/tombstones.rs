@@ -4,10 +4,10 @@ use omma_proto::internal::v1::ExpireTombstones;
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;
-use crate::images::store::tombstones::scan_tombstones;
+use crate::images::store::tombstones::scan_version_tombstones;
 
 /// The maximum number of tombstones that one command removes.
-const MAX_TOMBSTONES_PER_COMMAND: usize = 1000;
+pub(super) const MAX_TOMBSTONES_PER_COMMAND: usize = 1000;
 
 impl ReadSnapshot {
     /// Whether `id` already has this external version or a greater one, so that a write would be ignored.
@@ -32,7 +32,7 @@ impl ReadSnapshot {
     /// young. A tombstone that resharding has moved here may thus be kept for up to one more retention period.
     pub(crate) fn find_expired_tombstones(&self, cutoff_micros: i64) -> Result<ExpireTombstones, StateError> {
         let first_key = 0;
-        let tombstones = scan_tombstones(&self.view.table, self.collection().uid, first_key);
+        let tombstones = scan_version_tombstones(&self.view.table, self.collection().uid, first_key);
 
         let mut keys = Vec::new();
         for tombstone in tombstones.take(MAX_TOMBSTONES_PER_COMMAND) {
@@ -42,6 +42,9 @@ impl ReadSnapshot {
             }
             keys.push(tombstone.key);
         }
-        Ok(ExpireTombstones { keys })
+        Ok(ExpireTombstones {
+            keys,
+            ..ExpireTombstones::default()
+        })
     }
 }

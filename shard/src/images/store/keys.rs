@@ -14,6 +14,8 @@
 //! | `r` | uid, document ID | record |
 //! | `g` | uid, image ID | version of the write that stored the tombstone of a deleted image |
 //! | `h` | uid, version | tombstone of a deleted image |
+//! | `a` | uid, version | tombstone that holds an absent (missing or expired) image |
+//! | `b` | uid, time, version | empty; lists the tombstones of missing images by their creation times |
 //! | `v` | uid, field ID, document ID | version and value |
 //! | `l` | uid, field ID, version | document ID, for embeddings that were written after their document was created |
 //! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that a vector index may still hold |
@@ -128,6 +130,20 @@ pub(in crate::images) fn image_tombstone(uid: u64, version: Version) -> Vec<u8> 
     build_key(b'h', uid, &version.to_be_bytes())
 }
 
+/// Like [`image_tombstone`], for a tombstone that holds an absent image.
+pub(in crate::images) fn absent_image(uid: u64, version: Version) -> Vec<u8> {
+    build_key(b'a', uid, &version.to_be_bytes())
+}
+
+/// Key that lists the tombstone at `version` under the time at which its image went missing, in Unix microseconds.
+pub(in crate::images) fn missing_since(uid: u64, micros: i64, version: Version) -> Vec<u8> {
+    build_key(
+        b'b',
+        uid,
+        &[micros.max(0).to_be_bytes(), version.to_be_bytes()].concat(),
+    )
+}
+
 /// Builds a key that belongs to one field of a collection.
 fn field_key(prefix: u8, uid: u64, field: FieldId, suffix: &[u8]) -> Vec<u8> {
     [&[prefix][..], &uid.to_be_bytes(), &field.to_be_bytes(), suffix].concat()
@@ -202,8 +218,8 @@ pub(in crate::images) fn move_log_prefix(move_id: u64) -> Vec<u8> {
 }
 
 /// Prefixes of everything that belongs to a collection, except its [`collection`] key.
-pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 9] {
-    [b'i', b'r', b'g', b'h', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
+pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 11] {
+    [b'i', b'r', b'g', b'h', b'a', b'b', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
 }
 
 /// Prefixes of everything that belongs to a field.

@@ -5,6 +5,7 @@
 //! image IDs) the shard group owns. Deleted images may leave [`tombstones`]. Every write also updates a [`digest`],
 //! which replicas compare to detect divergence.
 
+pub(super) mod absent;
 pub(super) mod digest;
 pub(super) mod documents;
 pub(super) mod etag;

@@ -5,6 +5,9 @@
 //!
 //! Like a document (a stored image), a tombstone is keyed by the position of its write in the Raft log, and a second
 //! entry maps its image ID to that key. Backups and resharding therefore read both with a single cursor.
+//!
+//! A tombstone may also hold an [absent image](super::absent). Such tombstones have their own range of keys, because
+//! they are kept for another length of time.
 
 use omma_proto::internal::v1::{StoredCollection, Tombstone};
 use prost::Message;
@@ -24,13 +27,34 @@ pub(in crate::images) fn tombstone_bytes(tombstone: &Tombstone) -> u64 {
     (OVERHEAD_BYTES + tombstone.id.len() + tombstone.encoded_len()) as u64
 }
 
+/// The external version that a tombstone remembers.
+pub(in crate::images) fn external_version_of(tombstone: &Tombstone) -> Option<u64> {
+    let is_set = tombstone.image.as_ref().is_none_or(|image| image.has_external_version);
+    is_set.then_some(tombstone.external_version)
+}
+
+fn table_key(uid: u64, tombstone: &Tombstone) -> Vec<u8> {
+    match tombstone.image {
+        Some(_) => keys::absent_image(uid, tombstone.key),
+        None => keys::image_tombstone(uid, tombstone.key),
+    }
+}
+
+fn missing_since_key(uid: u64, tombstone: &Tombstone) -> Option<Vec<u8>> {
+    let is_missing = tombstone.image.as_ref().is_some_and(|image| !image.is_expired);
+    is_missing.then(|| keys::missing_since(uid, tombstone.create_micros, tombstone.key))
+}
+
 /// Adds a tombstone to `batch`, and updates the size and digest of `collection`. The image ID must have neither a
 /// document nor a tombstone.
 pub(in crate::images) fn write_tombstone(batch: &mut Batch, collection: &mut StoredCollection, tombstone: &Tombstone) {
     let uid = collection.uid;
     let key = tombstone.key;
     batch.insert(keys::deleted_id(uid, &tombstone.id), with_checksum(&key.to_be_bytes()));
-    batch.insert(keys::image_tombstone(uid, key), message_with_checksum(tombstone));
+    batch.insert(table_key(uid, tombstone), message_with_checksum(tombstone));
+    if let Some(key) = missing_since_key(uid, tombstone) {
+        batch.insert(key, []);
+    }
     collection.tombstone_bytes += tombstone_bytes(tombstone);
     digest::add(
         &mut collection.tombstones_digest,
@@ -42,7 +66,10 @@ pub(in crate::images) fn write_tombstone(batch: &mut Batch, collection: &mut Sto
 pub(in crate::images) fn remove_tombstone(batch: &mut Batch, collection: &mut StoredCollection, tombstone: &Tombstone) {
     let uid = collection.uid;
     batch.remove(keys::deleted_id(uid, &tombstone.id));
-    batch.remove(keys::image_tombstone(uid, tombstone.key));
+    batch.remove(table_key(uid, tombstone));
+    if let Some(key) = missing_since_key(uid, tombstone) {
+        batch.remove(key);
+    }
     collection.tombstone_bytes = collection.tombstone_bytes.saturating_sub(tombstone_bytes(tombstone));
     digest::add(
         &mut collection.tombstones_digest,
@@ -56,18 +83,49 @@ pub(in crate::images) fn scan_tombstones(
     uid: u64,
     first_key: Version,
 ) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
+    let mut versions = scan_version_tombstones(table, uid, first_key).peekable();
+    let mut images = scan_absent_images(table, uid, first_key).peekable();
+    // An error sorts first, so that no cursor can move past the entry that caused it.
+    let key = |entry: &Result<Tombstone, StateError>| entry.as_ref().ok().map(|tombstone| tombstone.key);
+    std::iter::from_fn(move || match (versions.peek(), images.peek()) {
+        (Some(version), Some(image)) if key(image) < key(version) => images.next(),
+        (Some(_), _) => versions.next(),
+        (None, _) => images.next(),
+    })
+}
+
+/// Like [`scan_tombstones`], for the tombstones that hold only an external version.
+pub(in crate::images) fn scan_version_tombstones(
+    table: &TableView,
+    uid: u64,
+    first_key: Version,
+) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
     table
         .range(keys::image_tombstone(uid, first_key)..=keys::image_tombstone(uid, Version::MAX))
+        .map(|entry| read_message("tombstone", &entry?.1))
+}
+
+/// Like [`scan_tombstones`], for the tombstones that hold an absent image.
+pub(in crate::images) fn scan_absent_images(
+    table: &TableView,
+    uid: u64,
+    first_key: Version,
+) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
+    table
+        .range(keys::absent_image(uid, first_key)..=keys::absent_image(uid, Version::MAX))
         .map(|entry| read_message("tombstone", &entry?.1))
 }
 
 impl<T: Lookup> DocumentReader<'_, T> {
     /// Reads the tombstone with this key, if it exists.
     pub(in crate::images) fn tombstone(&self, key: Version) -> Result<Option<Tombstone>, StateError> {
-        self.table
-            .look_up(&keys::image_tombstone(self.collection.uid, key))?
-            .map(|value| read_message("tombstone", &value))
-            .transpose()
+        let uid = self.collection.uid;
+        for table_key in [keys::image_tombstone(uid, key), keys::absent_image(uid, key)] {
+            if let Some(value) = self.table.look_up(&table_key)? {
+                return read_message("tombstone", &value).map(Some);
+            }
+        }
+        Ok(None)
     }
 
     /// Looks up the tombstone of an image ID. A collection without tombstones needs no table lookup.
@@ -91,7 +149,7 @@ impl<T: Lookup> DocumentReader<'_, T> {
         };
         let stored_version = match self.find_doc_id(id)? {
             Some(doc) => self.existing_record(doc)?.external_version,
-            None => self.find_tombstone(id)?.map(|tombstone| tombstone.external_version),
+            None => self.find_tombstone(id)?.as_ref().and_then(external_version_of),
         };
         Ok(stored_version.is_some_and(|stored_version| new_version <= stored_version))
     }

@@ -9,14 +9,14 @@ use super::support::header;
 use super::*;
 
 /// A replica whose clock, in microseconds, equals its log index.
-struct Fixture {
-    state: ImageState,
+pub(super) struct Fixture {
+    pub(super) state: ImageState,
     index: u64,
     _dir: TempDir,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         Self {
             state: open(&dir),
@@ -25,17 +25,17 @@ impl Fixture {
         }
     }
 
-    fn apply(&mut self, command: Command) -> ImageOutcome {
+    pub(super) fn apply(&mut self, command: Command) -> ImageOutcome {
         self.index += 1;
         apply(&self.state, self.index, command)
     }
 
-    fn write(&mut self, record: UpsertRecord) -> WriteEffect {
+    pub(super) fn write(&mut self, record: UpsertRecord) -> WriteEffect {
         let command = upsert_in(one_vector(DIMENSION), vec![record]);
         self.apply(command).effects().next().unwrap()
     }
 
-    fn delete(&mut self, id: &str, version: Option<u64>) -> WriteEffect {
+    pub(super) fn delete(&mut self, id: &str, version: Option<u64>) -> WriteEffect {
         let command = Command::Delete(DeleteRecords {
             ids: vec![id.to_owned()],
             external_versions: version.iter().map(|version| (id.to_owned(), *version)).collect(),

@@ -12,7 +12,10 @@ use omma_common::backup::image_digest;
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
 use omma_common::schema::image::micros_to_timestamp;
-use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord};
+use omma_common::schema::values::Values;
+use omma_proto::internal::v1::{
+    BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord, Tombstone,
+};
 use omma_proto::v1::{BackupImage, BackupValue};
 use prost::Message;
 
@@ -23,6 +26,7 @@ use crate::images::replica::published::CollectionView;
 use crate::images::schema_of;
 use crate::images::state::ImageState;
 use crate::images::store::documents::DocumentReader;
+use crate::images::store::tombstones::external_version_of;
 use crate::store::TableView;
 
 /// The maximum number of images and tombstones in a page. A tombstone takes far more memory than its encoded size.
@@ -219,14 +223,7 @@ impl BackupSnapshot {
 fn backup_image(entry: Entry, names: &BTreeMap<FieldId, String>) -> BackupImage {
     let document = match entry {
         Entry::Document(document) => document,
-        Entry::Tombstone(tombstone) => {
-            return BackupImage {
-                id: tombstone.id,
-                external_version: Some(tombstone.external_version),
-                is_tombstone: true,
-                ..BackupImage::default()
-            };
-        }
+        Entry::Tombstone(tombstone) => return backup_tombstone(tombstone, names),
     };
     let StoredRecord {
         id,
@@ -235,22 +232,37 @@ fn backup_image(entry: Entry, names: &BTreeMap<FieldId, String>) -> BackupImage 
         external_version,
         ..
     } = document.record;
-    let values = document
-        .values
-        .into_iter()
-        .map(|(field, value)| BackupValue {
-            field: names[&field].clone(),
-            value,
-        })
-        .collect();
     BackupImage {
         id,
         content_digest: content_digest.into(),
         create_time: Some(micros_to_timestamp(create_micros)),
-        values,
+        values: backup_values(document.values, names),
         external_version,
         is_tombstone: false,
     }
+}
+
+fn backup_tombstone(tombstone: Tombstone, names: &BTreeMap<FieldId, String>) -> BackupImage {
+    let external_version = external_version_of(&tombstone);
+    let is_missing = tombstone.image.as_ref().is_some_and(|image| !image.is_expired);
+    let image = tombstone.image.unwrap_or_default();
+    BackupImage {
+        id: tombstone.id,
+        content_digest: image.content_digest.into(),
+        create_time: is_missing.then(|| micros_to_timestamp(tombstone.create_micros)),
+        values: backup_values(image.values, names),
+        external_version,
+        is_tombstone: true,
+    }
+}
+
+/// Omits the values of dropped fields, which a tombstone may still hold.
+fn backup_values(values: Values, names: &BTreeMap<FieldId, String>) -> Vec<BackupValue> {
+    let with_name = |(field, value)| {
+        let field = names.get(&field)?.clone();
+        Some(BackupValue { field, value })
+    };
+    values.into_iter().filter_map(with_name).collect()
 }
 
 #[cfg(test)]

@@ -17,8 +17,8 @@
 
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{
-    ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, Tombstone, UpsertMode,
-    UpsertRecord,
+    ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, StoredSchema, Tombstone,
+    UpsertMode, UpsertRecord,
 };
 use prost::Message;
 
@@ -30,7 +30,8 @@ use crate::images::replica::data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::store::documents::DocumentReader;
 use crate::images::store::slots::slot_set;
-use crate::images::store::{keys, outcomes};
+use crate::images::store::tombstones::external_version_of;
+use crate::images::store::{absent, keys, outcomes};
 use crate::images::{DocId, Document};
 use crate::store::TableView;
 
@@ -312,7 +313,7 @@ impl ChangeReader<'_> {
                     Entry::Document(Document { doc, record, .. }) => {
                         images.load_document(doc, record, images.all_fields())?.into_upsert()
                     }
-                    Entry::Tombstone(tombstone) => tombstone_record(tombstone),
+                    Entry::Tombstone(tombstone) => tombstone_record(images.schema(), tombstone),
                 };
                 self.add_record(images, record);
             }
@@ -365,11 +366,16 @@ fn jobs_to_import(collection: &StoredCollection) -> Option<ImportedJobs> {
 }
 
 /// Converts a tombstone to a write that restores it.
-fn tombstone_record(tombstone: Tombstone) -> UpsertRecord {
+fn tombstone_record(schema: &StoredSchema, tombstone: Tombstone) -> UpsertRecord {
+    let external_version = external_version_of(&tombstone);
+    let image = tombstone.image.unwrap_or_default();
     UpsertRecord {
         id: tombstone.id,
         mode: UpsertMode::Restore.into(),
-        external_version: Some(tombstone.external_version),
+        external_version,
+        values: absent::current_values(schema, &image),
+        content_digest: image.content_digest,
+        is_expired: image.is_expired,
         create_micros: tombstone.create_micros,
         is_tombstone: true,
         ..UpsertRecord::default()

@@ -109,16 +109,6 @@ fn linked_folders_are_followed_once_and_loops_end() {
         (4, 1)
     );
     assert_eq!(listing.unknown_prefixes, ["gone"]);
-
-    // Simulate an unmounted disk.
-    std::fs::remove_dir_all(other.join("sub")).unwrap();
-    std::fs::create_dir_all(images.join("y/usb")).unwrap();
-    std::fs::create_dir(other.join("sub")).unwrap();
-    std::fs::remove_file(images.join("m")).unwrap();
-    for stray_file in [".DS_Store", "not mounted.txt", "@eaDir/a.jpg"] {
-        write(&images.join("y/usb"), stray_file, b"");
-    }
-    assert_eq!(list(&images).empty_folders, ["y/", "y/usb/", "n/"]);
 }
 
 #[test]

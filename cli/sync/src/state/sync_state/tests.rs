@@ -149,3 +149,60 @@ fn video_is_complete_only_with_all_its_frames() {
     sync_state.forget(["a.mp4#t=2.0".to_owned()].iter());
     assert!(!sync_state.is_container_unchanged(&video));
 }
+
+#[test]
+fn version_3_opens_and_its_images_may_have_expired() {
+    let digest = blake3::hash(b"1");
+    let lines = format!(
+        "omma indexed 3\n01ff\nprefix \nfolder /photos\nvideo 5 7 1 0 a.mp4\n5 7 {digest} a.mp4#t=0.0\n\
+         5> 7~ {digest}! b c.jpg\n"
+    );
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("state");
+    for can_expire in [false, true] {
+        std::fs::write(&file, format!("{lines}checksum {}\n", blake3::hash(lines.as_bytes()))).unwrap();
+        let mut sync_state = SyncState {
+            file: Some(file.clone()),
+            journal: Journal::open(Some(&file)),
+            can_expire,
+            ..Default::default()
+        };
+        assert_eq!(sync_state.reload(), Some(vec![1, 255]));
+        assert!(sync_state.is_renamed("b c.jpg") && sync_state.parts_by_container()["a.mp4"].len() == 1);
+
+        sync_state.insert_entries([indexed("b c.jpg", 8), indexed("new.jpg", 8)]);
+        sync_state.save(Vec::new()).unwrap();
+        let saved = parse(&std::fs::read_to_string(&file).unwrap()).unwrap();
+        assert_eq!(
+            ["a.mp4#t=0.0", "b c.jpg", "new.jpg"].map(|id| saved.may_have_expired(id, &digest)),
+            [can_expire, can_expire, false]
+        );
+    }
+}
+
+#[test]
+fn pruned_files_are_kept_in_private_for_as_long_as_the_server_remembers_them() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("collection/state");
+    let mut sync_state = SyncState {
+        file: Some(file.clone()),
+        journal: Journal::open(Some(&file)),
+        ..Default::default()
+    };
+    sync_state.insert_entries(["away", "back"].map(|id| indexed(id, 7)));
+    sync_state.mark_pruned(&["away".to_owned(), "back".to_owned()]);
+    sync_state.insert_entries([indexed("back", 7)]);
+    let (id, entry) = indexed("long gone", 7);
+    let pruned_at = SystemTime::now() - omma_common::limits::MISSING_IMAGE_RETENTION * 2;
+    sync_state.pruned.insert(id, PrunedFile::new(entry, pruned_at));
+    sync_state.save(Vec::new()).unwrap();
+
+    let saved = parse(&std::fs::read_to_string(&file).unwrap()).unwrap();
+    assert_eq!(saved.indexed, [indexed("back", 7)].into());
+    assert_eq!(saved.pruned.keys().collect::<Vec<_>>(), ["away"]);
+    for path in [&file, file.parent().unwrap()] {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{path:?}");
+    }
+}

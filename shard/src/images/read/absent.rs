@@ -1,0 +1,116 @@
+//! Reads [absent images](crate::images::store::absent), and finds those that must be forgotten.
+
+use omma_common::attribute_keys::ID_ATTRIBUTE;
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_common::schema::values;
+use omma_common::slot::{SlotSet, slot_of};
+use omma_index::attributes::matches;
+use omma_proto::internal::v1::{ExpireTombstones, GroupImage, Tombstone};
+use omma_proto::v1::filter::Condition;
+use omma_proto::v1::{Absence, Filter};
+
+use super::snapshot::ReadSnapshot;
+use super::tombstones::MAX_TOMBSTONES_PER_COMMAND;
+use crate::group::state_machine::StateError;
+use crate::images::store::tombstones::scan_absent_images;
+use crate::images::store::{absent, keys};
+use crate::images::{Expiry, schema_of};
+
+impl ReadSnapshot {
+    /// Reads the absent image with this ID, with its values for `fields`. [`ReadSnapshot::get`] must have found no
+    /// image, so any stored image has expired, and is about to become absent.
+    pub(crate) fn get_absent(
+        &self,
+        id: &str,
+        fields: &[FieldId],
+        expiry: Option<&Expiry>,
+    ) -> Result<Option<GroupImage>, StateError> {
+        let image = match (self.find_document(id, [ATTRIBUTES, FILE_ATTRIBUTES])?, expiry) {
+            (Some(document), Some(expiry)) => absent::as_expired(&document, &expiry.attribute),
+            _ => self.images().find_tombstone(id)?.and_then(|tombstone| tombstone.image),
+        };
+        let Some(image) = image else { return Ok(None) };
+
+        let schema = schema_of(self.collection());
+        let mut values = absent::current_values(schema, &image);
+        values.retain(|field, _| fields.contains(field));
+        let absence = if image.is_expired {
+            Absence::Expired
+        } else {
+            Absence::Missing
+        };
+        Ok(Some(GroupImage {
+            id: id.to_owned(),
+            etag: absent::etag(schema, &image),
+            content_digest: image.content_digest,
+            values,
+            absence: absence.into(),
+            ..GroupImage::default()
+        }))
+    }
+
+    /// Returns a command that forgets the first images that went missing before `cutoff_micros` (Unix time).
+    pub(crate) fn find_long_missing_images(&self, cutoff_micros: i64) -> Result<ExpireTombstones, StateError> {
+        let uid = self.collection().uid;
+        let range = keys::missing_since(uid, 0, 0)..keys::missing_since(uid, cutoff_micros, 0);
+
+        let mut command = ExpireTombstones::default();
+        for entry in self.view.table.range(range) {
+            let key = keys::trailing_u64(&entry?.0)?;
+            let tombstone = self.images().tombstone(key)?;
+            // The images of a slot that is moving are left to the group that receives it.
+            if tombstone.is_some_and(|tombstone| self.view.slots.is_writable(slot_of(&tombstone.id))) {
+                command.absent_image_keys.push(key);
+            }
+            if command.absent_image_keys.len() == MAX_TOMBSTONES_PER_COMMAND {
+                break;
+            }
+        }
+        Ok(command)
+    }
+
+    /// Examines a batch of absent images from `first_key` on. Returns a command that forgets those in `slots` that
+    /// match `filter`, and the `first_key` of the next batch, if there is one. Fails unless all `slots` are writable.
+    pub(crate) fn find_matching_absent_images(
+        &self,
+        filter: &Filter,
+        slots: &SlotSet,
+        first_key: u64,
+    ) -> Result<(ExpireTombstones, Option<u64>), StateError> {
+        self.ensure_slots_writable(slots)?;
+
+        let mut command = ExpireTombstones::default();
+        let tombstones = scan_absent_images(&self.view.table, self.collection().uid, first_key);
+        for (examined_count, tombstone) in tombstones.enumerate() {
+            let tombstone = tombstone?;
+            if examined_count == MAX_TOMBSTONES_PER_COMMAND {
+                return Ok((command, Some(tombstone.key)));
+            }
+            if slots.contains(slot_of(&tombstone.id)) && self.absent_image_matches(filter, &tombstone) {
+                command.absent_image_keys.push(tombstone.key);
+            }
+        }
+        Ok((command, None))
+    }
+
+    fn absent_image_matches(&self, filter: &Filter, tombstone: &Tombstone) -> bool {
+        // An expired image has lost its attributes, so a negated condition on one of them would match it by mistake.
+        let image = tombstone.image.as_ref();
+        let Some(image) = image.filter(|image| !image.is_expired || tests_only_ids(filter)) else {
+            return false;
+        };
+        let attributes = values::filterable_attributes(schema_of(self.collection()), &image.values);
+        matches(filter, &tombstone.id, &attributes)
+    }
+}
+
+fn tests_only_ids(filter: &Filter) -> bool {
+    match &filter.condition {
+        None | Some(Condition::Ids(_)) => true,
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().all(tests_only_ids),
+        Some(Condition::Not(filter)) => tests_only_ids(filter),
+        Some(Condition::HasWords(text) | Condition::BeginsWith(text)) => text.attribute == ID_ATTRIBUTE,
+        Some(_) => false,
+    }
+}
