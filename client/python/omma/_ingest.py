@@ -16,7 +16,6 @@ from functools import partial
 from typing import Any, TypeVar
 
 import grpc
-from blake3 import blake3
 from google.protobuf.message import Message
 
 from omma import _images, _sources, errors
@@ -32,6 +31,7 @@ from omma._outage import (
 )
 from omma._progress import ProgressLine, format_ingest_progress
 from omma._proto import api_pb2 as pb
+from omma._same_image import has_same_embeddings, has_same_file
 from omma._session import Session
 from omma._settings import Settings
 from omma._sync._connection import Connection
@@ -44,9 +44,11 @@ _Response = TypeVar("_Response", bound=Message)
 _LOOKUP_TIMEOUT = 40.0
 # The maximum number of lookups for an image that other clients keep changing.
 _MAX_LOOKUPS = 20
+# A file attribute that makes the server remember an image once it has expired.
+_FROM_FOLDER = "evidence.from_indexer"
 RESUME_ADVICE = "Run ingest again to continue."
 _CONFLICT_MESSAGE = (
-    "a different image is stored under this ID, possibly from another folder: prefix= keeps both, "
+    "a different image is stored under this ID, possibly from another folder or table: prefix= keeps both, "
     "and replace=True replaces it"
 )
 
@@ -89,8 +91,9 @@ class Ingest:
         self._replace_attributes = replace_attributes
         self._reencode = reencode
         self._find_duplicates = find_duplicates
-        # IDs that are derived from file names may collide with those of another folder, so they need `replace=True`.
-        self._may_replace = replace or not self._source.has_derived_ids
+        self._replace = replace
+        self._embedding_field = ""
+        self._expiry_attribute = ""
         self._drop_content = drop_content
         self._report = Report(skipped=self._source.skipped_count)
         self._progress = ProgressLine(progress)
@@ -129,6 +132,8 @@ class Ingest:
                 "CollectionService/GetCollection", request, pb.GetCollectionResponse, self._connect_seconds
             )
             self._collection = response.collection.name
+            self._embedding_field = response.collection.embedding_field
+            self._expiry_attribute = response.collection.expiry_attribute
             for index, item in enumerate(self._source.items):
                 self._add(index, item)
                 self._progress.update(self._format_progress)
@@ -200,11 +205,18 @@ class Ingest:
         image.reencode = self._reencode
         image.find_duplicates = self._find_duplicates
         image.drop_content = self._drop_content and not has_file
+        # The marker also says that the file attributes can be read from the file again, which is not true of boxes.
+        if self._source.is_folder and not image.boxes:
+            image.file_attributes[_FROM_FOLDER].bool_value = True
 
-        replaces_attributes = self._replace_attributes and (item.attributes is not None or self._attributes is not None)
+        # An ID that the caller has not chosen may belong to an image of another folder or table.
+        may_replace = self._replace or not (self._source.is_folder or item.has_invented_id)
         # A versioned row is the image's complete state. Merging would make the result depend on the order of delivery.
-        needs_lookup = not image.HasField("external_version") and (has_file or not replaces_attributes)
-        return Entry(image, index, replaces_attributes, needs_lookup)
+        is_versioned = image.HasField("external_version")
+        has_attributes = item.attributes is not None or self._attributes is not None
+        replaces_attributes = is_versioned or (self._replace_attributes and has_attributes)
+        needs_lookup = not may_replace or (not is_versioned and (has_file or not replaces_attributes))
+        return Entry(image, index, replaces_attributes, needs_lookup, may_replace)
 
     def _add_failure(self, index: int, image_id: str, error: Exception) -> None:
         with self._lock:
@@ -245,7 +257,7 @@ class Ingest:
     def _send_changed_images(self, entries: Sequence[Entry]) -> None:
         """Sends the images that are new or changed. Merges in stored attributes, unless `replace_attributes` is set."""
         try:
-            stored_images = self._look_up([entry.image.id for entry in entries if entry.needs_lookup])
+            stored_images = self._look_up([entry for entry in entries if entry.needs_lookup])
         except errors.InvalidArgumentError as error:
             if not any(field.field.startswith("ids") for field in error.fields):
                 raise
@@ -262,6 +274,7 @@ class Ingest:
         unchanged: list[Entry] = []
         changed: list[Entry] = []
         conflicts: list[Entry] = []
+        expired: list[Entry] = []
         for entry in entries:
             if not entry.needs_lookup:
                 changed.append(entry)
@@ -269,10 +282,17 @@ class Ingest:
 
             image = entry.image
             stored = stored_images.get(image.id)
-            has_same_content = bool(stored and image.content and blake3(image.content).digest() == stored.content_digest)
-            # If the image was stored without a file and the server needs the file, uploading it is not an ID conflict.
-            awaits_first_upload = stored and image.content and stored.needs_content and not stored.content_digest
-            if stored and not (has_same_content or awaits_first_upload or self._may_replace):
+            has_same_content = bool(stored and has_same_file(image, stored))
+            if stored and stored.absence == pb.ABSENCE_EXPIRED:
+                if has_same_content and self._stays_expired(image):
+                    expired.append(entry)
+                    continue
+                stored = None
+            elif stored and stored.absence == pb.ABSENCE_MISSING:
+                # The file has returned, and gets back what the server remembers.
+                stored = stored if has_same_content else None
+                image.rename_token = stored.rename_token if stored else b""
+            if stored and not (has_same_content or entry.may_replace or self._may_extend(image, stored)):
                 conflicts.append(entry)
                 continue
             if stored and not entry.replaces_attributes:
@@ -286,17 +306,20 @@ class Ingest:
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
             has_new_boxes = stored and image.boxes and [*image.boxes] != stored_boxes(stored)
             adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_content)
-            if has_same_content and has_same_attributes and not adds_embeddings:
+            is_in_collection = stored and stored.absence == pb.ABSENCE_UNSPECIFIED
+            must_send = adds_embeddings or image.HasField("external_version") or not is_in_collection
+            if has_same_content and has_same_attributes and not must_send:
                 unchanged.append(entry)
             else:
                 changed.append(entry)
 
         with self._lock:
             self._report.unchanged += len(unchanged)
+            self._report.skipped += len(expired)
             for entry in conflicts:
                 conflict = errors.invalid_argument(_CONFLICT_MESSAGE, reason="ID_CONFLICT")
                 self._add_failure(entry.index, entry.image.id, conflict)
-            for entry in unchanged + conflicts:
+            for entry in unchanged + conflicts + expired:
                 self._remove(entry)
             if not self._window.unacknowledged:
                 self._last_response_at = time.monotonic()
@@ -305,9 +328,34 @@ class Ingest:
                 self._window.send(batch)
             self._send_queue_changed.notify_all()
 
-    def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
-        """Returns the stored images by ID."""
-        request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
+    def _stays_expired(self, image: pb.NewImage) -> bool:
+        """Whether to skip the unchanged file of an image that has expired."""
+        has_no_expiry_time = bool(self._expiry_attribute) and self._expiry_attribute not in image.attributes
+        return self._source.is_folder and has_no_expiry_time and not self._replace
+
+    def _may_extend(self, image: pb.NewImage, stored: pb.Image) -> bool:
+        """Whether `image` has the embeddings of `stored`, or the file that the server is waiting for."""
+        awaits_first_upload = bool(image.content) and stored.needs_content and not stored.content_digest
+        return awaits_first_upload or has_same_embeddings(image, stored, self._embedding_field)
+
+    def _look_up(self, entries: Sequence[Entry]) -> Mapping[str, pb.Image]:
+        """Returns the stored, missing and expired images by ID."""
+        compares_embeddings = any(not (entry.may_replace or entry.image.content) for entry in entries)
+        images = self._get([entry.image.id for entry in entries], include_embeddings=compares_embeddings)
+        missing_ids = [image.id for image in images.values() if image.absence == pb.ABSENCE_MISSING]
+        return images | self._get(missing_ids, include_rename_token=True)
+
+    def _get(
+        self, ids: Sequence[str], *, include_embeddings: bool = False, include_rename_token: bool = False
+    ) -> dict[str, pb.Image]:
+        request = pb.BatchGetImagesRequest(
+            collection=self._collection,
+            ids=ids,
+            include_absent=True,
+            include_embeddings=include_embeddings,
+            include_rename_token=include_rename_token,
+            session_tokens=self._session.tokens(),
+        )
         images: dict[str, pb.Image] = {}
         while request.ids:
             response = self._call_with_retries(

@@ -28,6 +28,8 @@ class Entry:
     """Whether to drop the attributes of a stored image with the same ID."""
     needs_lookup: bool = True
     """Whether the write depends on the stored image."""
+    may_replace: bool = True
+    """Whether to overwrite a different image with the same ID."""
     lookup_count: int = 1
     merged_attributes: Iterable[str] = ()
     """The names of the attributes that were copied from the stored image."""

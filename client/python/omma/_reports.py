@@ -87,7 +87,7 @@ class Report:
     failed: list[Failure] = field(default_factory=list)
     """Images that could not be stored."""
     skipped: int = 0
-    """Number of files that were ignored because they are hidden or not images."""
+    """Number of files that were ignored because they are hidden, are not images, or have expired."""
     seconds: float = 0.0
     duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
     """With `find_duplicates=True`: maps each uploaded image's ID to its duplicates, if it has any."""

@@ -69,6 +69,8 @@ class Item:
     embedding: Any = None
     """The precomputed embedding of `content`."""
     external_version: Any = None
+    has_invented_id: bool = False
+    """Whether the ID is a row number or the name of an embedded file, which another source may use for another image."""
 
 
 @dataclass
@@ -80,8 +82,8 @@ class Items:
     """The number of images, if it is known."""
     skipped_count: int = 0
     """The number of files that were ignored because they are hidden or not images."""
-    has_derived_ids: bool = False
-    """Whether the IDs are derived from file names, and may therefore collide with IDs from another folder."""
+    is_folder: bool = False
+    """Whether the items are the files of a folder. Their IDs may collide with IDs from another folder."""
 
 
 def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
@@ -91,7 +93,7 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
     if _is_parquet(source) or (type(source).__module__.startswith(("pyarrow", "polars")) and hasattr(source, "schema")):
         raise invalid_argument(_IMPORT_ADVICE)
     if (matrix := to_embedding_matrix(source)) is not None:
-        return _read_matrix(matrix, range(len(matrix)) if ids is None else ids)
+        return _read_matrix(matrix, ids)
     if ids is not None:
         raise invalid_argument("ids= is for the rows of a matrix; a table has them in its column id")
     if isinstance(source, (str, os.PathLike)):
@@ -103,7 +105,7 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
                 f"{path} is a table; read it first, for example with pandas.read_csv, and pass the DataFrame"
             )
         if path.is_file():
-            return Items([Item(path.name, path)], total=1, has_derived_ids=True)
+            return Items([Item(path.name, path)], total=1, is_folder=True)
         if "://" in str(source):
             raise invalid_argument(
                 f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs",
@@ -129,7 +131,10 @@ def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
     return Items((_to_item(row_number, entry) for row_number, entry in enumerate(source)), total)
 
 
-def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
+def _read_matrix(matrix: Any, ids: Iterable[str | int] | None) -> Items:
+    if ids is None:
+        return Items((Item(str(number), row, has_invented_id=True) for number, row in enumerate(matrix)), len(matrix))
+
     all_ids = [ids] if isinstance(ids, str) else [*ids]
     if len(all_ids) != len(matrix):
         raise invalid_argument(f"the matrix has {len(matrix):,} rows, but ids= has {len(all_ids):,} IDs")
@@ -188,7 +193,8 @@ def _row_to_item(row_number: int, row: Mapping[Any, Any], image_column: str | No
     column = image_column or next((name for name in _IMAGE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and extract_embeddings(row):
         attributes = {name: value for name, value in row.items() if name != "id"}
-        return _extract_options(new_item(row_number, row.get("id", row_number), None, attributes))
+        item = _extract_options(new_item(row_number, row.get("id", row_number), None, attributes))
+        return replace(item, has_invented_id="id" not in row)
     if column is None:
         return Item(
             str(row.get("id", row_number)), content=None, error=f"no image in the columns {', '.join(_IMAGE_COLUMNS)}"
@@ -199,6 +205,7 @@ def _row_to_item(row_number: int, row: Mapping[Any, Any], image_column: str | No
     default_id = path if isinstance(path, (str, os.PathLike)) else row_number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
     item = _extract_options(new_item(row_number, row.get("id", default_id), content, attributes))
+    item = replace(item, has_invented_id="id" not in row and not isinstance(content, (str, os.PathLike)))
     # Such a vector would silently be stored as a list of numbers.
     if _is_vector(attributes.get("embeddings")):
         return replace(item, error="the column `embeddings` needs a dict by field name; put one vector in `embedding`")
@@ -258,7 +265,7 @@ def _read_folder(root: Path) -> Items:
         for name, error in listing.unreadable
     ]
     items = chain(failures, (_file_to_item(root, name) for name in listing.images))
-    return Items(items, len(failures) + len(listing.images), listing.skipped_count, has_derived_ids=True)
+    return Items(items, len(failures) + len(listing.images), listing.skipped_count, is_folder=True)
 
 
 def _file_to_item(root: Path, name: str) -> Item:

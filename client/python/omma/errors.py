@@ -179,7 +179,7 @@ class InvalidArgumentError(OmmaError, ValueError):
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
     - `DOWNLOAD_FAILED`: `import_table` could not download the image of a row.
     - `TOO_MANY_REJECTED_ROWS`: `import_table` has rejected more rows than `max_rejected` allows.
-    - `ID_CONFLICT`: `ingest` skipped a file because a different image is already stored under its ID.
+    - `ID_CONFLICT`: `ingest` skipped a file or a row because a different image is stored under its ID.
     """
 
 

@@ -19,7 +19,7 @@ import pytest
 
 import omma
 from omma import _folders, _ingest, _outage, _server, errors
-from omma._ingest_batch import Batch
+from omma._ingest_batch import Batch, Entry
 from omma._program import find_binary
 from omma._proto import api_pb2 as pb
 from omma._session import Session
@@ -72,9 +72,9 @@ def test_ingest_preserves_concurrent_writes(
     look_up = _ingest.Ingest._look_up
     concurrent_writes = {"a.jpg": (jpeg(draw(1)), {"price": 7}), "b.jpg": (jpeg(draw(3)), {})}
 
-    def look_up_and_write(ingest: _ingest.Ingest, ids: list[str]) -> Any:
-        stored = look_up(ingest, ids)
-        for id in concurrent_writes.keys() & ids:
+    def look_up_and_write(ingest: _ingest.Ingest, entries: list[Entry]) -> Any:
+        stored = look_up(ingest, entries)
+        for id in concurrent_writes.keys() & {entry.image.id for entry in entries}:
             photos.upsert(id, *concurrent_writes.pop(id))
         return stored
 
@@ -112,6 +112,41 @@ def test_conflicting_files_require_replace(photos: omma.Collection, tmp_path: Pa
         report = photos.ingest(tmp_path / source)
         assert (report.updated, report.unchanged, [f.reason for f in report.failed]) == (0, unchanged, ["ID_CONFLICT"])
     assert photos.ingest(tmp_path / "b", replace=True).updated == 1
+
+
+@pytest.mark.parametrize("kind", ["bytes", "embedded files", "DataFrame", "versions", "embeddings", "matrix"])
+def test_invented_ids_overwrite_no_other_table(photos: omma.Collection, kind: str) -> None:
+    dimension = len(photos.embed(jpeg(draw(0))))
+
+    def table(first: int) -> Any:
+        files = [jpeg(draw(first + n)) for n in range(2)]
+        matrix = np.random.default_rng(first).normal(size=(2, dimension))
+        return {
+            "bytes": [{"image": file} for file in files],
+            "embedded files": [{"image": {"bytes": file, "path": f"{n}.jpg"}} for n, file in enumerate(files)],
+            "DataFrame": pandas.DataFrame({"image": files, "price": [1, 2]}),
+            "versions": [{"image": file, "external_version": first} for file in files],
+            "embeddings": [{"embedding": row} for row in matrix],
+            "matrix": matrix,
+        }[kind]
+
+    assert photos.ingest(table(1)).created == 2
+    assert [failure.reason for failure in photos.ingest(table(3)).failed] == ["ID_CONFLICT"] * 2
+    repeated = photos.ingest(table(1))
+    assert (repeated.created, repeated.updated, repeated.failed) == (0, 0, [])
+    assert photos.ingest(table(3), prefix="second/").created == 2
+    assert photos.ingest(table(3), replace=True).updated == 2
+
+
+def test_a_folder_ingest_does_not_store_expired_images_again(db: omma.Client, tmp_path: Path) -> None:
+    write_images(tmp_path, {"a.jpg": 1, "b.jpg": 2})
+    offers = db.collection("expiring-folder", create=True, expiry_attribute="until")
+    offers.ingest(tmp_path)
+    offers.update_attributes("a.jpg", {"until": datetime(2001, 1, 1, tzinfo=UTC)})
+
+    report = offers.ingest(tmp_path)
+    assert (report.created, report.unchanged, report.skipped, offers.count()) == (0, 1, 1, 1)
+    assert offers.ingest(tmp_path, replace=True).created == 1
 
 
 def test_links_and_unreadable_folders(photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -172,8 +172,8 @@ class CollectionWrites(CollectionBase):
         - `ids`: the IDs of the rows of a matrix. Default: the row numbers.
         - `prefix`: prepended to each ID, such as `camera-b/`.
         - `attributes`: a function that returns more attributes for an ID.
-        - `replace`: let a folder's files overwrite different images with the same IDs, for example after editing. By
-          default, such files fail with `ID_CONFLICT`. Tables and iterables always overwrite.
+        - `replace`: let a folder's files, and rows without an ID or a path, overwrite different images with the same IDs.
+          By default, they fail with `ID_CONFLICT`. It also stores the files of expired images again.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
           A row with an `external_version` always replaces them.
         - `drop_content`: see `upsert`.
