@@ -40,6 +40,8 @@ const STAGE: Counts = Counts {
     searches: 100,
     jobs: 6,
 };
+/// While the shard nodes have different versions, jobs by filter are accepted, but may wait for the end of the upgrade.
+const MIXED_STAGE: Counts = Counts { jobs: 0, ..STAGE };
 
 fn upgrade(process: &Process, binary_name: &str) -> Result<()> {
     tokio::task::block_in_place(|| process.terminate(GRACE_PERIOD))?;
@@ -58,8 +60,8 @@ fn run_cli(omma: &Path, cluster: &Cluster, folder: &Path, arguments: &str) -> Re
 }
 
 /// Lets the load run with the current mix of versions, adds an image file, and compares the digests of all replicas.
-async fn check_stage(cluster: &Cluster, omma: &Omma, load: &mut Load, stage: &str) -> Result<()> {
-    load.wait_for(STAGE).await?;
+async fn check_stage(cluster: &Cluster, omma: &Omma, load: &mut Load, stage: &str, work: Counts) -> Result<()> {
+    load.wait_for(work).await?;
 
     let content = jpeg(&scene(load.counts().writes), 90)?;
     for outcome in omma
@@ -123,7 +125,7 @@ async fn a_rolling_upgrade_loses_no_write_and_fails_no_search() -> Result<()> {
     let omma = &connections[0];
 
     let mut load = Load::start(&connections, seed("upgrade"));
-    check_stage(&cluster, omma, &mut load, "before").await?;
+    check_stage(&cluster, omma, &mut load, "before", STAGE).await?;
     let folder = tempfile::tempdir()?;
     let run_old_cli = |arguments: &str| run_cli(&old.join("omma"), &cluster, folder.path(), arguments);
     let old_backup = run_old_cli(&format!("backup -c {COLLECTION} --to saved"))?;
@@ -136,7 +138,7 @@ async fn a_rolling_upgrade_loses_no_write_and_fails_no_search() -> Result<()> {
 
         upgrade(cluster.shard_process(node)?, "omma-shard")?;
         cluster.wait_caught_up(TIMEOUT).await?;
-        check_stage(&cluster, omma, &mut load, &format!("shard-{node}")).await?;
+        check_stage(&cluster, omma, &mut load, &format!("shard-{node}"), MIXED_STAGE).await?;
     }
 
     let is_raised = async |cluster: &Cluster, _| {
@@ -149,11 +151,12 @@ async fn a_rolling_upgrade_loses_no_write_and_fails_no_search() -> Result<()> {
         .wait_until("the feature level is raised", TIMEOUT, is_raised)
         .await?;
     wait_for_spare_coordinator(&cluster, "200").await?;
+    check_stage(&cluster, omma, &mut load, "raised", STAGE).await?;
 
     for i in 0..SPARE_COORDINATOR {
         upgrade(cluster.coordinator_process(i)?, "omma-coordinator")?;
         cluster.wait_ready(TIMEOUT).await?;
-        check_stage(&cluster, omma, &mut load, &format!("coordinator-{i}")).await?;
+        check_stage(&cluster, omma, &mut load, &format!("coordinator-{i}"), STAGE).await?;
     }
     load.finish().await?;
 
