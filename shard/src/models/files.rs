@@ -397,7 +397,7 @@ impl State {
         let unregistered_count = self
             .complete
             .keys()
-            .filter(|digest| !self.registered.contains(*digest))
+            .filter(|digest| !self.registered.digests.contains(*digest))
             .count();
         if !self.has_room_for_partial(size) || unregistered_count >= MAX_UNREGISTERED_FILES {
             return Err(ApiError::new(

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_common::backup::unfinished_restore;
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::FileAttributesView;
 use omma_common::error::{ApiError, Reason};
@@ -76,10 +77,12 @@ pub(crate) async fn run(coordinator: &Arc<Coordinator>) {
     }
 }
 
-/// Returns the map fields whose layouts the cluster has made from the collection's images.
+/// Returns the map fields whose layouts the cluster has made from the collection's images. During a restore, there
+/// are none, because the images that have not arrived yet would count as deleted.
 fn computed_maps(collection: &Collection) -> impl Iterator<Item = FieldView<'_>> {
+    let is_complete = unfinished_restore(&collection.entry).is_none();
     let fields = collection.schema().user_fields();
-    fields.filter(|field| field.map.as_ref().is_some_and(|map| !map.is_supplied))
+    fields.filter(move |field| is_complete && field.map.as_ref().is_some_and(|map| !map.is_supplied))
 }
 
 async fn check(

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use futures::FutureExt;
 use omma_common::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, exists};
@@ -23,7 +24,7 @@ use crate::scatter::read_consistency::ReadConsistency;
 /// Enables the setting before a caller with a namespace writes to `collection`.
 pub(crate) async fn record_writer(context: &Context, collection: &Collection) -> Result<(), ApiError> {
     if context.caller.namespace.is_some() && !collection.entry.namespaced {
-        Box::pin(enable(context, collection.entry.uid)).await?;
+        enable(context, collection.entry.uid).boxed().await?;
     }
     Ok(())
 }
@@ -35,7 +36,7 @@ pub(crate) async fn detect(context: &Context, collection: &Collection) -> Result
     if collection.entry.namespaced || !authenticator.has_namespaced_writer(&collection.entry.name) {
         return Ok(None);
     }
-    Box::pin(enable(context, collection.entry.uid)).await?;
+    enable(context, collection.entry.uid).boxed().await?;
 
     let mut changed = collection.clone();
     changed.entry.namespaced = true;
