@@ -6,7 +6,7 @@
 
 use omma_proto::internal::v1::{
     AttributeLimits, ImageOutcome, ImportedJobs, JobCount, JobWrite, RecordDetails, RecordProblem, StoredRecord,
-    Tombstone, UpsertRecord,
+    UpsertRecord,
 };
 use omma_proto::v1::WriteEffect;
 
@@ -117,15 +117,13 @@ impl CollectionWriter<'_, '_> {
         self.remove(&image);
         self.log_change_for_move(version, &image.record.id);
 
-        let Some(external_version) = image.record.external_version else {
-            return Ok(());
-        };
-        self.set_tombstone(&Tombstone {
-            key: version,
-            id: image.record.id,
-            external_version,
-            create_micros: write_micros,
-        })
+        self.set_tombstone(
+            version,
+            &image.record.id,
+            image.record.external_version,
+            None,
+            write_micros,
+        )
     }
 
     fn read_etag(&self, image: &Document) -> Result<String, StateError> {

@@ -46,7 +46,7 @@ impl PendingChanges<'_> {
 impl CollectionWriter<'_, '_> {
     /// Replaces the tombstone of `id`, which must not have a document. If there is nothing to remember, the ID is left
     /// without a tombstone.
-    fn set_tombstone(
+    pub(super) fn set_tombstone(
         &mut self,
         key: Version,
         id: &str,
