@@ -133,6 +133,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
             .collect(),
         target_recall: has_optional_settings.then_some(0.9),
         tombstone_retention: has_optional_settings.then_some(std::time::Duration::from_hours(1)),
+        namespaced: has_optional_settings,
         image_url: if has_optional_settings {
             image_url
         } else {
