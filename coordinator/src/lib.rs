@@ -15,6 +15,8 @@
 //! }
 //! ```
 
+// Proving that a handler's future is `Send` visits every future that it awaits.
+#![recursion_limit = "256"]
 #![forbid(unsafe_code)]
 
 pub mod access;
