@@ -347,8 +347,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has failed to reload {{ $labels.files }} since {{ $value | humanizeTimestamp }}"
           description: >-
-            The files are missing or invalid, so the previous configuration remains in effect. Removed keys are still
-            accepted, and the old certificate may expire.
+            The files are missing or invalid. Keys that cannot be read are rejected, and the old certificate may
+            expire.
           runbook_url: docs/operations/runbooks.md#ommaconfigreloadfailed
 
       - alert: OmmaIssuerUnavailable

@@ -38,6 +38,21 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> Result<Self, E> {
+        Self::watch_files_with_fallback(kind, files, load, || None)
+    }
+
+    /// Like [`Self::watch_files`], for a value that must not outlive its files, such as a list of credentials. Once a
+    /// reload has failed twice in a row, the result of `fallback` replaces the previous value. A single failure may
+    /// only mean that an editor is saving the file.
+    ///
+    /// # Errors
+    /// Returns the error of the initial load.
+    pub fn watch_files_with_fallback<E: std::error::Error + Send + 'static>(
+        kind: ReloadedFiles,
+        files: Vec<PathBuf>,
+        load: impl Fn() -> Result<T, E> + Send + 'static,
+        fallback: impl Fn() -> Option<T> + Send + 'static,
+    ) -> Result<Self, E> {
         // Read the file versions before loading, so that a change during the load is noticed by the next check.
         let mut last_seen_versions = file_versions(&files);
         let value = Arc::new(RwLock::new(Arc::new(load()?)));
@@ -62,12 +77,18 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
                         tracing::info!(?files, "{name} reloaded");
                         failed_since = None;
                     }
-                    Err(error) if has_changed => {
-                        tracing::error!(?files, %error, "{name} changed and cannot be used: keeping the previous version");
+                    Err(error) => {
+                        // A failure without a change has already been logged.
+                        if has_changed {
+                            tracing::error!(?files, %error, "{name} changed and cannot be used");
+                        }
+                        if failed_since.is_some()
+                            && let Some(new) = fallback()
+                        {
+                            *value.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+                        }
                         failed_since.get_or_insert_with(SystemTime::now);
                     }
-                    // This failure has already been logged.
-                    Err(_) => {}
                 }
                 kind.set_failed_since(failed_since);
             }

@@ -76,9 +76,11 @@ impl TokenValidator {
         let key_source = match config.jwks {
             Some(path) => {
                 let files = vec![path.clone()];
-                KeySource::File(Reloadable::watch_files(ReloadedFiles::JwtKeySet, files, move || {
-                    read_key_file(&path)
-                })?)
+                let load = move || read_key_file(&path);
+                // A mistake in the file must not keep a revoked key valid.
+                let fallback = || Some(KeySet::empty());
+                let key_set = Reloadable::watch_files_with_fallback(ReloadedFiles::JwtKeySet, files, load, fallback)?;
+                KeySource::File(key_set)
             }
             None => {
                 let discovery = Discovery::new(&config.issuer, config.issuer_ca)?;

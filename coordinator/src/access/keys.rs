@@ -122,7 +122,14 @@ pub(crate) struct Keys(HashMap<String, Vec<Entry>>);
 impl Keys {
     pub(super) fn watch(path: &Path) -> Result<Reloadable<Self>, AccessError> {
         let file = path.to_owned();
-        Reloadable::watch_files(ReloadedFiles::ApiKeys, vec![path.to_owned()], move || Self::load(&file))
+        let invalid_file = path.to_owned();
+        // A mistake in the file must not keep a revoked key valid.
+        let fallback = move || {
+            let bytes = std::fs::read(&invalid_file).unwrap_or_default();
+            Some(Self::from_valid_lines(&String::from_utf8_lossy(&bytes)))
+        };
+        let load = move || Self::load(&file);
+        Reloadable::watch_files_with_fallback(ReloadedFiles::ApiKeys, vec![path.to_owned()], load, fallback)
     }
 
     /// Whether a key that names `collection` may write to a namespace. A key for all collections says nothing about any
@@ -162,6 +169,19 @@ impl Keys {
                 .push(entry);
         }
         Ok(Self(entries))
+    }
+
+    /// Parses the valid lines of a file. A key whose hash is on an invalid line is left out, because that line may have
+    /// been meant to restrict it.
+    fn from_valid_lines(text: &str) -> Self {
+        let (valid_lines, invalid_lines): (Vec<_>, Vec<_>) = text.lines().partition(|line| Self::parse(line).is_ok());
+        let invalid_text = invalid_lines.join("\n").to_lowercase();
+
+        let mut keys = Self::parse(&valid_lines.join("\n")).unwrap_or_default();
+        for entries in keys.0.values_mut() {
+            entries.retain(|entry| !invalid_text.contains(entry.hash.trim_start_matches(HASH_PREFIX)));
+        }
+        keys
     }
 
     /// Returns the caller that a key belongs to, or `None` if the key is unknown or has expired.
@@ -261,6 +281,32 @@ mod tests {
             !key_a.line.contains(key_a.key.rsplit('.').next().unwrap()),
             "the line must not hold the secret"
         );
+    }
+
+    #[test]
+    fn a_mistake_in_the_file_keeps_no_removed_or_restricted_key_valid() {
+        let [kept, removed, restricted] = ["kept", "removed", "restricted"].map(|id| key(id, None));
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("keys");
+        std::fs::write(&path, [&*kept.line, &removed.line, &restricted.line].join("\n")).unwrap();
+        let keys = Keys::watch(&path).unwrap();
+        let is_valid = |key: &NewKey| keys.get().authenticate(&key.key).is_some();
+        let wait_until_invalid = |key: &NewKey| {
+            let started = std::time::Instant::now();
+            while is_valid(key) {
+                assert!(started.elapsed() < Duration::from_secs(60), "{}", key.line);
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        };
+        assert!(is_valid(&removed) && is_valid(&restricted));
+
+        let mistyped_line = restricted.line.replace("read,write", "raed");
+        std::fs::write(&path, [&*kept.line, &restricted.line, &mistyped_line].join("\n")).unwrap();
+        wait_until_invalid(&removed);
+        assert!(is_valid(&kept) && !is_valid(&restricted));
+
+        std::fs::remove_file(&path).unwrap();
+        wait_until_invalid(&kept);
     }
 
     #[test]

@@ -381,6 +381,14 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
         })
         .await?;
 
+    let erase = async || {
+        let request = EraseDeletedDataRequest::default();
+        Ok(client.cluster().erase_deleted_data(request).await.map(drop)?)
+    };
+    watcher
+        .until_seen("an erasure", &["omma_erasure_pending_seconds"], erase)
+        .await?;
+
     std::fs::write(cluster.secrets()?.file("keys"), "no keys")?;
     watcher
         .until_seen(
@@ -388,14 +396,6 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
             &["omma_config_reload_failed_since_seconds"],
             async || Ok(()),
         )
-        .await?;
-
-    let erase = async || {
-        let request = EraseDeletedDataRequest::default();
-        Ok(client.cluster().erase_deleted_data(request).await.map(drop)?)
-    };
-    watcher
-        .until_seen("an erasure", &["omma_erasure_pending_seconds"], erase)
         .await?;
 
     let documented = documented_names()?;

@@ -18,7 +18,7 @@ pub(super) struct TokenKey {
     pub(super) key: DecodingKey,
 }
 
-/// The usable keys of an issuer. There is at least one.
+/// The usable keys of an issuer.
 #[derive(Debug)]
 pub(super) struct KeySet {
     keys: Vec<TokenKey>,
@@ -27,6 +27,14 @@ pub(super) struct KeySet {
 }
 
 impl KeySet {
+    /// Returns a set that accepts no token.
+    pub(super) fn empty() -> Self {
+        Self {
+            keys: Vec::new(),
+            digest: blake3::hash(&[]),
+        }
+    }
+
     /// Parses a key set. Keys that are unknown or for another use are logged and ignored (RFC 7517, section 5).
     ///
     /// # Errors

@@ -312,8 +312,9 @@ fn the_key_set_is_reloaded_without_a_restart() {
     let is_accepted = |issuer: &Issuer| validator.authenticate(&issuer.sign(&claims())).is_ok();
     assert!(is_accepted(&old) && !is_accepted(&new));
     // The new file has a different length, so that the change is detected even with coarse timestamps.
+    let path = config.jwks.unwrap();
     std::fs::write(
-        config.jwks.unwrap(),
+        &path,
         json!({ "keys": [new.jwk(), Issuer::new("k3").jwk()] }).to_string(),
     )
     .unwrap();
@@ -323,6 +324,15 @@ fn the_key_set_is_reloaded_without_a_restart() {
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
     assert!(!is_accepted(&old), "the old key is still accepted");
+
+    std::fs::write(&path, "{").unwrap();
+    while is_accepted(&new) {
+        assert!(
+            started.elapsed().unwrap().as_secs() < 60,
+            "an invalid file keeps the key"
+        );
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
 }
 
 #[test]
