@@ -23,6 +23,7 @@ mod frame;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod index;
+mod newest;
 mod preallocator;
 pub(crate) mod queue;
 mod reader;

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::change::{RecordHeader, decode_record_headers};
 use super::frame::{Frame, FrameReader, SECTOR_BYTES, is_all_zeros};
+use super::newest;
 use super::reader::{LogContents, Reader, SharedState};
 use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader, damaged};
 use super::writer::{ActiveSegment, Writer};
@@ -116,6 +117,12 @@ impl Replay {
     /// Replays the segments in `dir`.
     fn run(dir: &Path) -> Result<Self, StoreError> {
         let all_segments = segment::list(dir).map_err(|error| StoreError::from_io(dir, error))?;
+
+        if let Some(newest) = newest::read(dir)
+            && all_segments.last() < Some(&newest)
+        {
+            return Err(damaged(&segment::path(dir, newest), "the segment is missing"));
+        }
 
         // Replay only the last run of consecutively numbered segments. A power failure can undo the deletion of any
         // obsolete segment, which then reappears, separated from the needed segments by a gap in the numbering.

@@ -440,6 +440,25 @@ proptest! {
     }
 }
 
+#[test]
+fn the_loss_of_any_number_of_the_newest_segments_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open_log(dir.path()).unwrap();
+    let mut model = Model::new();
+    for _ in 0..10 {
+        write_step(&mut log.writer, &mut model, &Step::append(1, &[1_500])).unwrap();
+    }
+    drop(log);
+
+    let numbers = segment::list(dir.path()).unwrap();
+    assert!(numbers.len() > 3);
+    for number in numbers.into_iter().rev() {
+        std::fs::remove_file(segment::path(dir.path(), number)).unwrap();
+        let result = open_log(dir.path());
+        assert!(matches!(result, Err(StoreError::Damaged { .. })), "segment {number}");
+    }
+}
+
 /// When the disk is full, the node rejects the writes that would otherwise drive compaction.
 #[test]
 fn purge_reclaims_space_without_further_writes() {

@@ -17,6 +17,7 @@ use omma_common::ids::GroupId;
 
 use super::change::{Change, FrameContents};
 use super::frame::{FRAME_HEADER_BYTES, Frame, align_up, encode_frame, encoded_frame_len};
+use super::newest;
 use super::preallocator::SegmentPreallocator;
 use super::reader::Reader;
 use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -422,6 +423,7 @@ fn create_segment(reader: &Reader, number: u32, first_frame: u64, file: SegmentF
     file.sync_all()?;
     std::fs::rename(temporary_path, segment::path(dir, number))?;
     segment::sync_dir(dir)?;
+    newest::write(dir, number)?;
 
     let file = Arc::new(file);
     reader.0.contents.lock().segments.insert(number, file.clone());
