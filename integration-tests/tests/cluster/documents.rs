@@ -75,6 +75,12 @@ async fn incomplete_pages_are_stored_with_a_warning_that_names_them() -> Result<
             ensure!(warnings.contains(expected), "{id} in {collection}: {warnings}");
         }
     }
+
+    // The word may be in the part of the page that was cut off. `Home` splits arguments at spaces, so use tabs.
+    let delete = "delete -c photos --where not\tpage_text\thas\twords\t'keep'";
+    home.expect_failure(delete, "text may be incomplete")?;
+    home.expect_success(&format!("{delete}\tand\tnot\texists(warnings)"), "")?;
+    home.expect_success("get prices.pdf#page=2 -c photos", "")?;
     Ok(())
 }
 

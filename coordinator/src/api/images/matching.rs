@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use omma_common::duplicates::hidden::negates_hidden;
 use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::error::ApiError;
+use omma_common::file_attributes::{PAGE_TEXT, WARNINGS};
 use omma_common::filter::{all_of, exists, not};
 use omma_common::retry::Backoff;
 use omma_common::schema::Schema;
@@ -261,9 +262,21 @@ async fn check_negated_conditions(
         }
     }
 
+    // A page whose text is cut off or unreadable has a warning. The words may well be on it.
+    let negated_attributes = filter::negated_attributes(job_filter);
+    if negated_attributes.iter().any(|attribute| attribute == PAGE_TEXT)
+        && count(&all_of([job_filter.clone(), exists(WARNINGS)])).await? > 0
+    {
+        let problem = format!(
+            "negates a condition on {PAGE_TEXT}, and matches pages whose text may be incomplete: \
+             add `and not exists({WARNINGS})`"
+        );
+        return Err(ApiError::invalid_field("filter", problem).with_metadata("attribute", PAGE_TEXT));
+    }
+
     // An attribute that no image has is probably misspelled. The mistake is harmless if the filter matches no image
     // without it. Images that get the attribute between the two counts must not count as such matches.
-    for attribute in &filter::negated_attributes(job_filter) {
+    for attribute in negated_attributes.iter().filter(|attribute| *attribute != WARNINGS) {
         let matches_without_it = all_of([job_filter.clone(), not(exists(attribute))]);
         if is_set_by_job(attribute) || count(&exists(attribute)).await? > 0 || count(&matches_without_it).await? == 0 {
             continue;
