@@ -4,6 +4,7 @@ mod top_values;
 
 use std::collections::BTreeMap;
 
+use futures::FutureExt;
 use omma_common::attribute_keys::CountKey;
 use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
@@ -104,7 +105,7 @@ async fn count_in_groups(
     let fields = fields_used_by(reader.collection.schema(), request.filter.as_ref(), attributes);
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
-        attributes: Box::pin(top_values(reader, &request, counts, max_values)).await?,
+        attributes: top_values(reader, &request, counts, max_values).boxed().await?,
         missing_counts: missing_totals.by_name(&fields),
         ..Default::default()
     })

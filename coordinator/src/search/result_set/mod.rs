@@ -19,6 +19,7 @@ use std::collections::HashMap;
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, ids};
@@ -129,7 +130,9 @@ async fn select_page(ranker: &mut Ranker<'_>, plan: &Plan, set_plan: &ResultSetP
     // A search for moments that has found a frame is repeated with its other plan, which computes the facets.
     let is_repeated = plan.moments.is_some() && set_plan.merge_moments.is_none() && overview.has_frames;
     if needs_recount && !is_repeated && overview.has_uncapped_facets() {
-        overview.apply_recount(Box::pin(recount::count_facets(&mut ranker, plan, set_plan, verified)).await?);
+        // Erasing the future's type keeps the search within the compiler's limit on nested types.
+        let facets = recount::count_facets(&mut ranker, plan, set_plan, verified).boxed();
+        overview.apply_recount(facets.await?);
     }
     Ok(SelectedPage {
         summaries: Ranking { hits, ..ranking },
