@@ -47,8 +47,8 @@ impl JobStep<'_> {
             // A scan starts after its cursor, so the next batch begins with the first unprocessed document.
             self.progress.cursor = images.get(processed_count).map_or(last_doc, |(doc, _)| doc - 1);
             self.progress.remaining_count -= processed_count as u64;
-            if self.progress.remaining_count == 0 && job.is_deletion() {
-                self.forget_absent_images(&job.filter).await?;
+            if self.progress.remaining_count == 0 {
+                self.apply_to_absent_images(entry, &job).await?;
             }
             self.progress.finished = self.progress.remaining_count == 0;
             if self.progress.finished {

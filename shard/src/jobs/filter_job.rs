@@ -37,8 +37,8 @@ pub(super) struct FilterJob {
     uid: u64,
     pub(super) filter: Arc<Filter>,
     /// `None` for a deletion.
-    update: Option<AttributeUpdate>,
-    limits: Option<AttributeLimits>,
+    pub(super) update: Option<AttributeUpdate>,
+    pub(super) limits: Option<AttributeLimits>,
 }
 
 impl FilterJob {

@@ -1,5 +1,5 @@
 //! Images whose files are missing, and images that have expired, are remembered through resharding and backups, and
-//! forgotten when they are deleted.
+//! follow deletes and updates by filter.
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::{string, strings};
@@ -45,6 +45,7 @@ async fn absent_images_survive_resharding_and_a_restore_unless_they_are_deleted(
     home.expect_success("cluster groups 3", "")?;
     home.expect_success("delete -c photos 1.jpg", "")?;
     home.expect_success("delete -c photos --where owner='o2'", "")?;
+    home.expect_success("update -c photos --where owner='o3' --set owner=new", "")?;
     home.expect_success("backup -c photos --to backup", "")?;
     home.expect_success("restore --from backup --as restored", "")?;
 
@@ -65,7 +66,7 @@ async fn absent_images_survive_resharding_and_a_restore_unless_they_are_deleted(
             .collect();
         assert_eq!(
             owners,
-            [Some(string("o0")), None, None, Some(string("o3"))],
+            [Some(string("o0")), None, None, Some(string("new"))],
             "{collection}"
         );
         ensure!(images[0].file_attributes.get("boxes") == Some(&strings(["0.25,0.25,0.5,0.5"])));

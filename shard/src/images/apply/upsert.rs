@@ -275,6 +275,10 @@ impl CollectionWriter<'_, '_> {
         expiry: &Expiry,
     ) -> Result<WriteResult, StateError> {
         if write.is_tombstone {
+            // An update by filter rewrites the tombstone of a missing image, unless the ID was written meanwhile.
+            if write.expected_etag.is_some() && !self.has_absent_image(&write.id, write.expected_etag.as_ref())? {
+                return Ok(WriteResult::default());
+            }
             self.restore_tombstone(version, write, create_micros_or(write, write_micros))?;
             return Ok((WriteEffect::Updated, RecordDetails::default()));
         }

@@ -1,21 +1,29 @@
-//! Reads [absent images](crate::images::store::absent), and finds those that must be forgotten.
+//! Reads [absent images](crate::images::store::absent), and finds those that must be forgotten or updated.
 
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_common::schema::inheritance::ImageBeforeWrite;
+use omma_common::schema::update::apply_update;
 use omma_common::schema::values;
 use omma_common::slot::{SlotSet, slot_of};
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{ExpireTombstones, GroupImage, Tombstone};
+use omma_proto::internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, StoredRecord, Tombstone, UpsertRecord};
 use omma_proto::v1::filter::Condition;
-use omma_proto::v1::{Absence, Filter};
+use omma_proto::v1::{Absence, AttributeUpdate, Filter};
+use prost::Message;
 
 use super::snapshot::ReadSnapshot;
 use super::tombstones::MAX_TOMBSTONES_PER_COMMAND;
 use crate::group::state_machine::StateError;
-use crate::images::store::tombstones::scan_absent_images;
+use crate::images::store::tombstones::{scan_absent_images, tombstone_record};
 use crate::images::store::{absent, keys};
 use crate::images::{Expiry, schema_of};
+
+/// The maximum number of absent images that one batch examines. An update may add 64 KiB of attributes to each.
+const MAX_BATCH_IMAGES: usize = 64;
+/// The approximate maximum size of the images that one batch returns.
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 impl ReadSnapshot {
     /// Reads the absent image with this ID, with its values for `fields`. [`ReadSnapshot::get`] must have found no
@@ -70,28 +78,54 @@ impl ReadSnapshot {
         Ok(command)
     }
 
-    /// Examines a batch of absent images from `first_key` on. Returns a command that forgets those in `slots` that
-    /// match `filter`, and the `first_key` of the next batch, if there is one. Fails unless all `slots` are writable.
+    /// Examines a batch of absent images from `first_key` on. Returns the tombstones of those in `slots` that match
+    /// `filter`, and the `first_key` of the next batch, if there is one. Fails unless all `slots` are writable.
     pub(crate) fn find_matching_absent_images(
         &self,
         filter: &Filter,
         slots: &SlotSet,
         first_key: u64,
-    ) -> Result<(ExpireTombstones, Option<u64>), StateError> {
+    ) -> Result<(Vec<Tombstone>, Option<u64>), StateError> {
         self.ensure_slots_writable(slots)?;
 
-        let mut command = ExpireTombstones::default();
+        let mut matching = Vec::new();
+        let mut bytes = 0;
         let tombstones = scan_absent_images(&self.view.table, self.collection().uid, first_key);
         for (examined_count, tombstone) in tombstones.enumerate() {
             let tombstone = tombstone?;
-            if examined_count == MAX_TOMBSTONES_PER_COMMAND {
-                return Ok((command, Some(tombstone.key)));
+            if examined_count == MAX_BATCH_IMAGES || bytes >= MAX_BATCH_BYTES {
+                return Ok((matching, Some(tombstone.key)));
             }
             if slots.contains(slot_of(&tombstone.id)) && self.absent_image_matches(filter, &tombstone) {
-                command.absent_image_keys.push(tombstone.key);
+                bytes += tombstone.encoded_len();
+                matching.push(tombstone);
             }
         }
-        Ok((command, None))
+        Ok((matching, None))
+    }
+
+    /// Returns the write that applies `update` to a missing image, or `None` if it changes nothing or exceeds `limits`.
+    pub(crate) fn update_missing_image(
+        &self,
+        tombstone: Tombstone,
+        update: &AttributeUpdate,
+        limits: AttributeLimits,
+    ) -> Option<UpsertRecord> {
+        let schema = schema_of(self.collection());
+        let image = tombstone.image.as_ref().filter(|image| !image.is_expired)?;
+        let expected_etag = Some(absent::etag(schema, image));
+        let write = tombstone_record(schema, tombstone);
+
+        let old = ImageBeforeWrite {
+            record: &StoredRecord::default(),
+            values: &write.values,
+        };
+        let values = apply_update(old, update, limits).ok()?;
+        (values != write.values).then(|| UpsertRecord {
+            values,
+            expected_etag,
+            ..write
+        })
     }
 
     fn absent_image_matches(&self, filter: &Filter, tombstone: &Tombstone) -> bool {

@@ -9,12 +9,12 @@
 //! A tombstone may also hold an [absent image](super::absent). Such tombstones have their own range of keys, because
 //! they are kept for another length of time.
 
-use omma_proto::internal::v1::{StoredCollection, Tombstone};
+use omma_proto::internal::v1::{StoredCollection, StoredSchema, Tombstone, UpsertMode, UpsertRecord};
 use prost::Message;
 
-use super::digest;
 use super::documents::DocumentReader;
 use super::keys::{self, Version};
+use super::{absent, digest};
 use crate::format::{damaged, message_with_checksum, read_message, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
@@ -31,6 +31,23 @@ pub(in crate::images) fn tombstone_bytes(tombstone: &Tombstone) -> u64 {
 pub(in crate::images) fn external_version_of(tombstone: &Tombstone) -> Option<u64> {
     let is_set = tombstone.image.as_ref().is_none_or(|image| image.has_external_version);
     is_set.then_some(tombstone.external_version)
+}
+
+/// Converts a tombstone to a write that restores it.
+pub(in crate::images) fn tombstone_record(schema: &StoredSchema, tombstone: Tombstone) -> UpsertRecord {
+    let external_version = external_version_of(&tombstone);
+    let image = tombstone.image.unwrap_or_default();
+    UpsertRecord {
+        id: tombstone.id,
+        mode: UpsertMode::Restore.into(),
+        external_version,
+        values: absent::current_values(schema, &image),
+        content_digest: image.content_digest,
+        is_expired: image.is_expired,
+        create_micros: tombstone.create_micros,
+        is_tombstone: true,
+        ..UpsertRecord::default()
+    }
 }
 
 fn table_key(uid: u64, tombstone: &Tombstone) -> Vec<u8> {

@@ -5,9 +5,9 @@ use omma_common::filter::parse;
 use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::attributes::{boolean, integer};
-use omma_proto::internal::v1::{GroupImage, UpsertRecord};
-use omma_proto::v1::Absence;
+use omma_proto::internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, UpsertRecord};
 use omma_proto::v1::WriteEffect::{Created, Stale, Unspecified};
+use omma_proto::v1::{Absence, AttributeUpdate};
 
 use super::external_versions::Fixture;
 use super::support::{attributes_value, with_attributes};
@@ -115,10 +115,42 @@ fn a_filter_forgets_only_the_absent_images_that_it_is_known_to_match() {
             fixture.make_absent(id, absence, 1);
         }
         let snapshot = fixture.state.collection_snapshot(UID).unwrap();
-        let (command, _) = snapshot
+        let (tombstones, _) = snapshot
             .find_matching_absent_images(&parse(filter).unwrap(), &slots, 0)
             .unwrap();
-        fixture.apply(Command::ExpireTombstones(command));
+        fixture.apply(Command::ExpireTombstones(ExpireTombstones {
+            absent_image_keys: tombstones.iter().map(|tombstone| tombstone.key).collect(),
+            ..ExpireTombstones::default()
+        }));
         assert_eq!(fixture.absent_ids(&ids), remaining, "{filter}");
+    }
+}
+
+#[test]
+fn an_update_of_a_missing_image_does_not_replace_one_that_has_returned() {
+    for has_returned in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.write(file("a", 7));
+        fixture.make_absent("a", Absence::Missing, 1);
+        let snapshot = fixture.state.collection_snapshot(UID).unwrap();
+        let slots = [slot_of("a")].into_iter().collect();
+        let (mut tombstones, _) = snapshot
+            .find_matching_absent_images(&parse("price = 7").unwrap(), &slots, 0)
+            .unwrap();
+        let update = AttributeUpdate {
+            remove: vec!["price".to_owned()],
+            ..AttributeUpdate::default()
+        };
+        let write = snapshot.update_missing_image(tombstones.remove(0), &update, AttributeLimits::default());
+
+        if has_returned {
+            fixture.write(file("a", 7));
+        }
+        fixture.write(write.unwrap());
+        assert_eq!(fixture.state.stats().image_count, u64::from(has_returned));
+        assert_eq!(
+            fixture.absent("a").map(|image| image.values.len()),
+            (!has_returned).then_some(0)
+        );
     }
 }

@@ -17,8 +17,7 @@
 
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{
-    ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, StoredSchema, Tombstone,
-    UpsertMode, UpsertRecord,
+    ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, UpsertRecord,
 };
 use prost::Message;
 
@@ -30,8 +29,8 @@ use crate::images::replica::data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::store::documents::DocumentReader;
 use crate::images::store::slots::slot_set;
-use crate::images::store::tombstones::external_version_of;
-use crate::images::store::{absent, keys, outcomes};
+use crate::images::store::tombstones::tombstone_record;
+use crate::images::store::{keys, outcomes};
 use crate::images::{DocId, Document};
 use crate::store::TableView;
 
@@ -363,23 +362,6 @@ fn jobs_to_import(collection: &StoredCollection) -> Option<ImportedJobs> {
         schema: collection.schema.clone(),
         jobs: Some(jobs.clone()),
     })
-}
-
-/// Converts a tombstone to a write that restores it.
-fn tombstone_record(schema: &StoredSchema, tombstone: Tombstone) -> UpsertRecord {
-    let external_version = external_version_of(&tombstone);
-    let image = tombstone.image.unwrap_or_default();
-    UpsertRecord {
-        id: tombstone.id,
-        mode: UpsertMode::Restore.into(),
-        external_version,
-        values: absent::current_values(schema, &image),
-        content_digest: image.content_digest,
-        is_expired: image.is_expired,
-        create_micros: tombstone.create_micros,
-        is_tombstone: true,
-        ..UpsertRecord::default()
-    }
 }
 
 /// The first version after log `index`. A version identifies a write by its log index and its position within that log
