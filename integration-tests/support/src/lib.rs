@@ -62,8 +62,14 @@ pub fn shared_data(relative: &str) -> Option<PathBuf> {
 
 /// Returns the files below `folder` that contain any of `needles`. Files that disappear meanwhile are skipped.
 pub fn files_containing(folder: &Path, needles: &[impl AsRef<[u8]>]) -> Vec<PathBuf> {
+    const ZEROS_PER_STEP: usize = 4096;
+
     let contains_needle = |path: &PathBuf| {
-        let bytes = std::fs::read(path).unwrap_or_default();
+        let mut bytes = std::fs::read(path).unwrap_or_default();
+        // Logs and journals end in many megabytes of zeros, which an unoptimized search is slow to scan.
+        while bytes.ends_with(&[0; 2 * ZEROS_PER_STEP]) {
+            bytes.truncate(bytes.len() - ZEROS_PER_STEP);
+        }
         needles
             .iter()
             .any(|needle| memchr::memmem::find(&bytes, needle.as_ref()).is_some())

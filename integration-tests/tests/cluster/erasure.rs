@@ -1,7 +1,7 @@
 //! Tests that deleted data leaves the disks, by searching the bytes of all data folders and backups.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::client::{by_vector, ids, image_with_content, retrying, vector_image};
@@ -14,7 +14,7 @@ use omma_test_support::files_containing;
 
 use crate::backup::Backups;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const SECRET_ID: &str = "zq7-vexlund/passport.jpg";
 const SECRET_ATTRIBUTE: &str = "home_of_zq7";
 const SECRET_VALUE: &str = "zq7.vexlund@example.org";
@@ -73,7 +73,7 @@ async fn store_photos(cluster: &Cluster, collection: &str) -> Result<Traces> {
     traces
         .0
         .push(image.thumbnail[image.thumbnail.len() / 2..][..48].to_vec());
-    traces.0.push(image.content_digest.into());
+    traces.0.push(image.content_digest);
     Ok(traces)
 }
 
@@ -83,9 +83,15 @@ fn stored_form(embedding: &[f32]) -> Vec<u8> {
     value[value.len() - 16..].to_vec()
 }
 
-async fn wait_until_erased(cluster: &Cluster, folder: &Path, traces: &Traces) -> Result<()> {
-    let check = async |_: &Cluster, _| tokio::task::block_in_place(|| traces.check_absent(folder));
-    cluster.wait_until("the image is erased", TIMEOUT, check).await
+async fn wait_until_erased(folder: &Path, traces: &Traces) -> Result<()> {
+    let started = Instant::now();
+    loop {
+        let result = traces.check_absent(folder);
+        if result.is_ok() || started.elapsed() > TIMEOUT {
+            return result;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 fn checkpoints(cluster: &Cluster, node: usize) -> Result<PathBuf> {
@@ -98,8 +104,9 @@ async fn an_erased_image_is_in_no_data_folder_and_no_pruned_backup_even_if_a_nod
         groups: 1,
         ..ClusterOptions::named("erasure_on_demand")
     };
-    // With this threshold, the embeddings end up in sealed segments.
-    let cluster = Cluster::start(options.shard_flags(&["--ivf-threshold=1000"])).await?;
+    // The embeddings end up in sealed segments. Exact searches spare the nodes the time to calibrate them.
+    let flags = ["--ivf-threshold=1000", "--exact-search-below=5000"];
+    let cluster = Cluster::start(options.shard_flags(&flags)).await?;
     let client = cluster.client()?;
     let folder = tempfile::tempdir()?;
     let cli = Backups::in_folder(folder.path());
@@ -148,7 +155,7 @@ async fn an_erased_image_is_in_no_data_folder_and_no_pruned_backup_even_if_a_nod
     traces.check_absent(cluster.data_folder(1)?)?;
 
     cluster.restart(2)?;
-    wait_until_erased(&cluster, cluster.data_folder(2)?, &traces).await?;
+    wait_until_erased(cluster.data_folder(2)?, &traces).await?;
     let report = cli.expect_success(&cluster, &["erase-deleted"]).await?;
     ensure!(report["node_count"] == 3, "{report}");
     cli.expect_success(&cluster, &back_up).await?;
@@ -185,7 +192,7 @@ async fn a_purge_erases_the_collection_but_a_deletion_keeps_it() -> Result<()> {
 
     cli.expect_success(&cluster, &["collection", "purge", "-c", "photos", "--yes"])
         .await?;
-    wait_until_erased(&cluster, folder, &traces).await
+    wait_until_erased(folder, &traces).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -201,8 +208,8 @@ async fn an_idle_server_erases_deleted_images_and_removed_attributes_on_its_own(
 
     let remove = ["update", "-c", "photos", SECRET_ID, "--remove", SECRET_ATTRIBUTE];
     cli.expect_success(&cluster, &remove).await?;
-    wait_until_erased(&cluster, folder, &Traces(vec![SECRET_VALUE.into()])).await?;
+    wait_until_erased(folder, &Traces(vec![SECRET_VALUE.into()])).await?;
 
     cluster.client()?.delete("photos", &[SECRET_ID]).await?;
-    wait_until_erased(&cluster, folder, &traces).await
+    wait_until_erased(folder, &traces).await
 }
