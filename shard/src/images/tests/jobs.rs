@@ -40,7 +40,8 @@ impl Group {
     }
 
     fn create(&mut self, id: &str) {
-        self.apply(upsert(&[(id.to_owned(), vec![0.25; DIMENSION])]));
+        let without_attributes = with_value(embedded(id, &[0.25; DIMENSION]), ATTRIBUTES, Bytes::new());
+        self.apply(upsert_in(one_vector(DIMENSION), vec![without_attributes]));
     }
 
     /// Applies a job that deletes the images if its ID is even, and otherwise sets the attribute `job` to its ID.

@@ -252,6 +252,7 @@ async fn create_collection(omma: &Omma) -> Result<()> {
         fields,
         expiry_attribute: "until".into(),
         text_attributes: vec!["title".into()],
+        namespaced: true,
         ..Default::default()
     };
     omma.create_collection_with(COLLECTION, options).await?;

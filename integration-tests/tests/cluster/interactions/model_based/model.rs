@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::jobs::UnfinishedJobs;
 use super::step::{
-    Change, FRAME_SECONDS, FRAMES, Id, Job, KEYWORD, Outcome, PHOTO_FILES, User, Values, Write, parse_frame,
+    Change, FRAME_SECONDS, FRAMES, Id, Job, KEYWORD, Outcome, PHOTO_FILES, User, Values, Write, namespace_of,
+    parse_frame,
 };
 
 /// The expected state of the cluster and the backup repository. All collections have the same name.
@@ -149,11 +150,15 @@ impl Collection {
     /// Applies the duplicates job. If all copies of a file are marked, the job may unmark any one of them.
     /// `shown_ids`, the hits of a search after the job, tell which one it has chosen.
     pub(super) fn group_duplicates(&mut self, shown_ids: &BTreeSet<String>) {
-        for file in 0..PHOTO_FILES {
+        let photos = self.images.iter().filter(|(_, image)| image.values.file < PHOTO_FILES);
+        let groups: BTreeSet<_> = photos
+            .map(|(id, image)| (namespace_of(id), image.values.file))
+            .collect();
+        for group in groups {
             let copies: Vec<_> = self
                 .images
                 .iter_mut()
-                .filter(|(_, image)| image.values.file == file)
+                .filter(|(id, image)| (namespace_of(id), image.values.file) == group)
                 .collect();
             let is_grouped = copies.len() > 1;
             let mut are_all_marked = copies.iter().all(|(_, image)| image.is_marked);
@@ -175,7 +180,8 @@ impl Collection {
     pub(super) fn has_kept_copy(&self, id: Id, matches: fn(&Values) -> bool) -> bool {
         self.images.iter().any(|(other_id, other)| {
             let is_copy = *other_id != id && other.values.file == self.images[id].values.file;
-            is_copy && other.is_grouped && !other.is_marked && matches(&other.values)
+            let has_same_owner = namespace_of(other_id) == namespace_of(id);
+            is_copy && has_same_owner && other.is_grouped && !other.is_marked && matches(&other.values)
         })
     }
 

@@ -9,6 +9,7 @@ use rand::seq::IteratorRandom;
 use super::model::{Collection, Model};
 use super::step::{
     Change, FRAMES, Id, Job, Kill, NODES, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
+    namespace_of,
 };
 
 const MAX_GROUPS: usize = 4;
@@ -97,6 +98,7 @@ fn image_operation(rng: &mut StdRng, collection: &Collection) -> Operation {
     let free_photo = PHOTOS
         .into_iter()
         .filter(|id| !collection.images.contains_key(id))
+        .filter(|id| stored_photo.is_some_and(|stored| namespace_of(stored) == namespace_of(id)))
         .choose(rng);
     match (rng.random_range(0..16), stored_photo, free_photo) {
         (0, Some(id), _) => Operation::Hide(id),

@@ -17,7 +17,7 @@ pub(super) fn steps() -> Vec<Step> {
 }
 
 /// The kept copy of a hidden image is renamed, deleted, replaced and expired. Then an upsert matches the subscription
-/// only through an embedding that it inherits.
+/// only through an embedding that it inherits. Another namespace has a copy of the last hidden image.
 fn regressions() -> Vec<Operation> {
     let [a, b, c, d, e, ..] = PHOTOS;
     let user = User::Operator;
@@ -39,6 +39,7 @@ fn regressions() -> Vec<Operation> {
         write(e, upsert(1)),
         write(e, upsert(1)),
         write(a, upsert(1)),
+        write("ab/2", upsert(1)),
         Operation::Hide(e),
     ]
 }
@@ -82,7 +83,7 @@ fn disruptions() -> Vec<Step> {
 /// Races every kind of write against a queue of jobs, first with an update at its head, and then with a deletion.
 /// Processes are killed and slots move before the jobs run, and while they run.
 fn job_races() -> Vec<Step> {
-    let [a, b, c, d, e, f, g] = PHOTOS;
+    let [a, b, c, d, e, f, g, ..] = PHOTOS;
     let private = Change::Upsert(Values {
         is_public: false,
         ..values(0)

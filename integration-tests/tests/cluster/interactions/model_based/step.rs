@@ -6,7 +6,7 @@ pub(super) type Id = &'static str;
 
 /// The namespace of [`User::Seller`]. The IDs outside of it have similar prefixes.
 pub(super) const NAMESPACE: &str = "a";
-pub(super) const PHOTOS: [Id; 7] = ["ab/1", "a/1", "ab/2", "a/2", "a/3", "a/4", "a"];
+pub(super) const PHOTOS: [Id; 9] = ["a/1", "a/2", "a/3", "a/5", "a/6", "a/4", "ab/1", "ab/2", "a"];
 /// The frames of two videos, in chronological order.
 pub(super) const FRAMES: [Id; 6] = [
     "a/clip#t=0.0",
@@ -28,6 +28,11 @@ pub(super) const TITLES: [&str; 4] = [
     "blue steel kettle",
 ];
 pub(super) const NODES: usize = 3;
+
+/// Returns the namespace of an ID, if it has one. Images of different namespaces are never duplicates.
+pub(super) fn namespace_of(id: Id) -> Option<&'static str> {
+    id.split_once('/').map(|(namespace, _)| namespace)
+}
 
 /// Returns the video and the start time in seconds, or `None` for a photo.
 pub(super) fn parse_frame(id: Id) -> Option<(&'static str, f64)> {
