@@ -35,22 +35,20 @@ type RequestLog = Arc<Mutex<Vec<(String, Bytes)>>>;
 
 /// Builds a router that accepts `keys` and forwards requests to the fake service.
 fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
-    let file = std::env::temp_dir().join(format!("omma-rest-{}", uuid::Uuid::new_v4()));
-    std::fs::write(
-        &file,
-        keys.iter().map(|key| format!("{}\n", key.line)).collect::<String>(),
-    )
-    .unwrap();
+    let file = Arc::new(tempfile::NamedTempFile::new().unwrap());
+    let lines: String = keys.iter().map(|key| format!("{}\n", key.line)).collect();
+    std::fs::write(file.path(), lines).unwrap();
     let authenticator = Authenticator::new(&AccessArgs {
-        api_keys: Some(file.clone()),
+        api_keys: Some(file.path().to_owned()),
         ..Default::default()
     })
     .unwrap();
-    std::fs::remove_file(file).unwrap();
 
     let request_log = RequestLog::default();
     let service_log = request_log.clone();
     let service = tower::service_fn(move |request: Request<GrpcBody>| {
+        // Deleting the file would revoke its keys, so it lives as long as the service.
+        let _keys_file = &file;
         let service_log = service_log.clone();
         async move {
             let path = request.uri().path().to_owned();

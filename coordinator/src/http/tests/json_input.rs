@@ -47,11 +47,11 @@ async fn a_default_value_in_the_body_overrides_the_query_string() {
 
 #[tokio::test]
 async fn the_query_string_applies_unless_the_body_has_a_value() {
-    for field in ["", r#", "include_hidden": null"#] {
+    for field in ["", r#", "min_score": null"#] {
         let body = format!(r#"{{"image_id": "a"{field}}}"#);
-        let path = "/v1/collections/photos/search?include_hidden=true";
+        let path = "/v1/collections/photos/search?min_score=0.5";
         let request: pb::SearchRequest = forwarded_message("POST", path, &body).await.unwrap();
-        assert!(request.query.unwrap().include_hidden);
+        assert_eq!(request.query.unwrap().min_score, Some(0.5));
     }
     for (field, expected) in [("", true), (r#", "find_duplicates": false"#, false)] {
         let body = format!(r#"{{"embedding": [1]{field}}}"#);

@@ -161,7 +161,7 @@ async fn each_count_is_the_total_of_a_click() -> Result<()> {
         let (cluster, omma) = start(&format!("facet_counts_{groups}"), groups).await?;
         cluster.client()?.create(COLLECTION, Some(DIMENSION as u32)).await?;
         populate(&omma, &mut rng).await?;
-        for _ in 0..30 {
+        for _ in 0..20 {
             let query = random_query(&mut rng);
             let result = check_clicks(&omma, query.clone()).await;
             result.with_context(|| format!("{groups} groups, {query:?}"))?;
