@@ -350,7 +350,7 @@ async fn new_object_does_not_inherit_attributes_from_a_reused_name() {
     .unwrap();
     index_bucket_with(&fixture, &web, &["--attributes", "table.csv"]).await;
 
-    // A move in a bucket is a copy, so size and time cannot distinguish a reused name from an edited image.
+    // A move in a bucket is a copy, so size and time do not reveal it. Looking alike does not make an image an edit.
     for (name, new_content) in [("moved.jpg", "zzzz".to_owned()), ("edited.jpg", edited)] {
         web.put(&format!("photos/2024/old/{name}"), format!("{old}{name}"));
         web.put(&format!("photos/2024/{name}"), new_content);
@@ -365,7 +365,7 @@ async fn new_object_does_not_inherit_attributes_from_a_reused_name() {
     for id in ["old/moved.jpg", "moved.jpg", "old/edited.jpg", "edited.jpg"] {
         people.push(fixture.attribute(id, "who").await);
     }
-    assert_eq!(people, [json!("Ada"), Value::Null, json!("Bob"), json!("Bob")]);
+    assert_eq!(people, [json!("Ada"), Value::Null, json!("Bob"), Value::Null]);
 }
 
 async fn index_bucket(fixture: &Fixture, web: &WebServer) -> Value {

@@ -97,9 +97,12 @@ async fn only_the_same_file_gets_attributes_that_were_not_deleted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_video_that_returns_under_another_name_gets_its_attributes_back() {
-    let fixture = Fixture::with_disk("id,price\nusb/a.mp4,7\n").await;
+    let fixture = Fixture::with_disk("id,price\nusb/clip.mp4,7\n").await;
     let scenes = "color=red:s=64x64:r=5:d=2[a];color=blue:s=64x64:r=5:d=2[b];[a][b]concat";
-    if !create_video(&fixture.disk.path().join("album/usb/a.mp4"), &[scenes, "-c:v", "mpeg4"]) {
+    if !create_video(
+        &fixture.disk.path().join("album/usb/clip.mp4"),
+        &[scenes, "-c:v", "mpeg4"],
+    ) {
         return omma_test_support::skip("ffmpeg");
     }
     fixture.run(&["index", "album", "--attributes", "table.csv"]).await;
@@ -109,7 +112,7 @@ async fn a_video_that_returns_under_another_name_gets_its_attributes_back() {
         assert_eq!(fixture.prune().await["deleted"], 3);
         fixture.rename("away", &format!("album/{to}"));
         fixture.prune().await;
-        assert_eq!(fixture.attribute(&format!("{to}/a.mp4#t=2.0"), "price").await, 7);
+        assert_eq!(fixture.attribute(&format!("{to}/clip.mp4#t=2.0"), "price").await, 7);
     }
 }
 

@@ -40,10 +40,7 @@ async fn invalid_key_fails_only_its_object() {
         output.status.code() == Some(1) && report.to_string().contains("\"a//b.jpg\""),
         "{report}"
     );
-    assert_eq!(
-        fixture.ids(),
-        ["a/b.jpg", "moved.jpg", "z.jpg"].map(str::to_owned).into()
-    );
+    assert_eq!(fixture.ids(), ["a/b.jpg", "z.jpg"].map(str::to_owned).into());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

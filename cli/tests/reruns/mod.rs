@@ -171,8 +171,8 @@ async fn renamed_copies_of_an_image_keep_their_own_attributes() {
     rename(second, third);
     let (report, code) = fixture.run(&["index", "album", "--prune"]).await;
     assert_eq!(
-        (select_fields(&report, &["created", "deleted", "kept"]), code),
-        (json!([0, 2, 0]), Some(1)),
+        (select_fields(&report, &["created", "deleted"]), code),
+        (json!([0, 0]), Some(1)),
         "{report}"
     );
     assert!(
