@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use omma_common::attribute_keys::members;
+use omma_common::attribute_keys::{members, value_key};
 use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, sort_value};
 use omma_common::plan::Collapser;
 use omma_common::schema::built_in::ATTRIBUTES;
@@ -161,10 +161,10 @@ fn check_counts(history: &History, state: &ImageState, filter: &Filter, attribut
     assert_eq!(counts.image_count, matching.len() as u64);
 
     for counted in &counts.attributes[0].values {
-        let wanted = counted.value.as_ref().unwrap();
+        let wanted = value_key(counted.value.as_ref().unwrap());
         let has_value = |id: &&String| {
             let stored = history.model[*id].1.get(attribute);
-            stored.is_some_and(|value| members(value).contains(wanted))
+            stored.is_some_and(|value| members(value).iter().any(|member| value_key(member) == wanted))
         };
         assert_eq!(
             counted.image_count,
