@@ -58,7 +58,6 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
     let folder = home.folder.join("photos");
     let large_file = jpeg(&scene(10), 92)?;
     let with_comment = super::with_segment(&large_file, 0xFE, "A comment");
-    let small = resize(&scene(10), 200, 150, FilterType::Triangle);
 
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
@@ -69,7 +68,7 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
         ("old/c.aae", "what Apple Photos has done to it".into()),
         ("b.jpg", with_comment),
         ("old/a.jpg", large_file),
-        ("old/d.jpg", jpeg(&small, 85)?),
+        ("old/d.jpg", jpeg(&scene(10), 80)?),
     ] {
         write(&folder.join(name), bytes)?;
     }
