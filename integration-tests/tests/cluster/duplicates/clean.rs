@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use image::imageops::{FilterType, resize};
 use omma_client::attributes::string;
 use omma_client::proto::{Field, NewImage, VectorSpace};
 use omma_client::{embedding_update, image_from_content};

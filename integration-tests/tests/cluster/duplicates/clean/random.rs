@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use image::imageops::brighten;
+use image::imageops::{FilterType, brighten, resize};
 use omma_integration_tests::folders::binary;
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, seed};
