@@ -19,8 +19,10 @@ def has_same_file(image: pb.NewImage, stored: pb.Image) -> bool:
 
 
 def has_same_embeddings(image: pb.NewImage, stored: pb.Image, embedding_field: str) -> bool:
-    """Whether `image` has no file, and agrees with `stored` in all fields in which both have an embedding. There must be
-    such a field. `embedding_field` is the field of an embedding without a field name."""
+    """Whether `image` has no file, and agrees with `stored` in all fields in which both have an embedding.
+
+    There must be such a field. `embedding_field` is the field of an embedding without a field name.
+    """
     embeddings = {name or embedding_field: embedding for name, embedding in image.embeddings.items()}
     if image.HasField("embedding"):
         embeddings[embedding_field] = image.embedding

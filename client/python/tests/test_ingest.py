@@ -115,7 +115,8 @@ def test_conflicting_files_require_replace(photos: omma.Collection, tmp_path: Pa
 
 
 @pytest.mark.parametrize("kind", ["bytes", "embedded files", "DataFrame", "versions", "embeddings", "matrix"])
-def test_invented_ids_overwrite_no_other_table(photos: omma.Collection, kind: str) -> None:
+def test_invented_ids_overwrite_no_other_table(db: omma.Client, kind: str) -> None:
+    photos = db.collection(f"invented-{kind.lower().replace(' ', '-')}", create=True)
     dimension = len(photos.embed(jpeg(draw(0))))
 
     def table(first: int) -> Any:

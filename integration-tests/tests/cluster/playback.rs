@@ -149,9 +149,9 @@ async fn check_deleted_parts(home: &Home, http: &str, key: &str, folder: &Path) 
     for (deleted, route) in [
         ("report.pdf", "report.pdf%23page=2/download"),
         ("report.pdf#page=2", "report.pdf/download"),
-        ("clip.webm#t=0.0", "clip.webm%23t=5.0/playback"),
-        ("clip.webm#t=10.0", "clip.webm%23t=5.0/playback-ticket"),
-        ("clip.webm#t=15.0", "clip.webm%23t=5.0/playback"),
+        ("lossless.mkv#t=0.0", "lossless.mkv%23t=5.0/playback"),
+        ("lossless.mkv#t=5.0", "lossless.mkv%23t=0.0/playback-ticket"),
+        ("lossless.mkv#t=10.0", "lossless.mkv%23t=5.0/playback"),
     ] {
         let path = format!("photos/images/{route}");
         let (head, _) = fetch(http, key, &path).await?;
