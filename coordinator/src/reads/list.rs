@@ -58,7 +58,12 @@ pub(crate) async fn read_page(
     }
 
     // A token consists of the request hash, the collection's UID and the last sort key.
-    let token = pages::decode_token(&request.page_token)?;
+    let is_sorted_by_attribute = request.order.as_ref().is_some_and(|order| !order.attribute.is_empty());
+    let token = if is_sorted_by_attribute {
+        pages::decode_sorted_token(&request.page_token)?
+    } else {
+        pages::decode_token(&request.page_token)?
+    };
     let hash = request_hash(request);
     let (collection, start_after_key) = match token.strip_prefix(&hash).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
@@ -93,7 +98,7 @@ pub(crate) async fn read_page(
         order: request.order.clone(),
         sorts_whole_strings: true,
         // The sort key of one more image allows shortening that of the last one.
-        count: page_size as u32 + u32::from(request.order.is_some()),
+        count: page_size as u32 + u32::from(is_sorted_by_attribute),
         after: start_after_key,
         field_ids: select_fields(collection.schema()),
         ..Default::default()

@@ -12,6 +12,8 @@ const DEFAULT_PAGE_SIZE: usize = 100;
 pub(crate) const MAX_PAGE_SIZE: usize = 1000;
 /// The prefix that distinguishes a page token from other strings.
 const TOKEN_PREFIX: &str = "c1.";
+/// The maximum length of a token with a sort value, which can be as large as all attributes of an image.
+const MAX_SORTED_TOKEN_BYTES: usize = 256 << 10;
 
 /// Validates a requested page size. Zero selects the default, and values above [`MAX_PAGE_SIZE`] are capped.
 pub(crate) fn validate_page_size(requested_size: i32) -> Result<usize, ApiError> {
@@ -79,6 +81,16 @@ pub(crate) fn encode_token(last_key: &[u8]) -> String {
 /// Decodes a page token into the last key of the previous page. The key is empty for the first page.
 pub(crate) fn decode_token(token: &str) -> Result<Vec<u8>, ApiError> {
     validate::token_length("page_token", token)?;
+    decode_hex_token(token)
+}
+
+/// Like [`decode_token`], for a list that is sorted by an attribute.
+pub(super) fn decode_sorted_token(token: &str) -> Result<Vec<u8>, ApiError> {
+    validate::bytes_at_most("page_token", token.len(), "token bytes", MAX_SORTED_TOKEN_BYTES)?;
+    decode_hex_token(token)
+}
+
+fn decode_hex_token(token: &str) -> Result<Vec<u8>, ApiError> {
     if token.is_empty() {
         return Ok(Vec::new());
     }

@@ -47,9 +47,8 @@ use crate::config::Limits;
 
 /// The maximum number of invalid fields that one error reports.
 const MAX_PROBLEMS: usize = 16;
-/// The maximum length of a page or backup token. A page token holds an ID and a sort value in hexadecimal, and that
-/// value can be as large as all attributes of an image.
-const MAX_TOKEN_BYTES: usize = 256 << 10;
+/// The maximum length of a page or backup token. A page token holds an ID and a sort key in hexadecimal.
+const MAX_TOKEN_BYTES: usize = 2048;
 
 /// Converts the result of a name check into an API error for `path`. `limit_name` names the length limit.
 fn map_name_error(path: &str, limit_name: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
