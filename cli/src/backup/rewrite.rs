@@ -9,6 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Map, Value, json};
+
 use super::index::Address;
 use super::layout::{BackupId, PackName, collection_folder};
 use super::locks::{self, Lock};
@@ -190,6 +192,13 @@ impl<'a> Rewriter<'a> {
                 continue;
             }
 
+            // Keep everything else as it is, so that the version that made the backup can still read it.
+            let manifest_path = id.collection_manifest_path(self.name);
+            let Some(mut json) = manifest::read::<Map<String, Value>>(self.store, &manifest_path).await? else {
+                continue;
+            };
+            json.insert("packs".into(), json!(packs));
+
             // If this process was suspended, its lock may have expired, and another prune may have deleted some packs.
             self.lock.renew().await?;
             let files = locks::list_usable_files(self.store, &collection_folder(self.name)).await?;
@@ -199,7 +208,7 @@ impl<'a> Rewriter<'a> {
                 damage.push(error.to_string());
                 continue;
             }
-            manifest::write(self.store, &id.collection_manifest_path(self.name), &manifest).await?;
+            manifest::write(self.store, &manifest_path, &json).await?;
         }
         Ok(())
     }

@@ -202,6 +202,23 @@ async fn one_rewrite_serves_the_prunes_of_all_backups_that_exist() {
 }
 
 #[tokio::test]
+async fn a_rewrite_adds_no_settings_to_the_manifest_of_an_earlier_version() {
+    let mut repository = Repository::new().await;
+    repository.back_up(&images(0..9), Reuse::OwnPacks).await;
+    let id = repository.back_up(&images(1..9), Reuse::EarlierBackups).await;
+    let store = &repository.store;
+    let path = &id.collection_manifest_path(NAME);
+    let mut before: Value = manifest::read(store, path).await.unwrap().unwrap();
+    before["metadata"] = json!({ "collection": { "name": NAME } });
+    manifest::write(store, path, &before).await.unwrap();
+
+    repository.prune(1).await.unwrap();
+    let after: Value = manifest::read(store, path).await.unwrap().unwrap();
+    assert_ne!(after["packs"], before["packs"]);
+    assert_eq!(after["metadata"], before["metadata"]);
+}
+
+#[tokio::test]
 async fn a_pack_on_the_list_of_an_interrupted_prune_is_replaced() {
     let mut repository = Repository::new().await;
     let id = repository.back_up(&images(0..3), Reuse::OwnPacks).await;

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, SearchOptions, image_from_content, query};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::binary;
@@ -42,6 +42,12 @@ const STAGE: Counts = Counts {
 };
 /// While the shard nodes have different versions, jobs by filter are accepted, but may wait for the end of the upgrade.
 const MIXED_STAGE: Counts = Counts { jobs: 0, ..STAGE };
+/// Enough to change some images, and to leave others as they are.
+const FEW_WRITES: Counts = Counts {
+    writes: 20,
+    searches: 0,
+    jobs: 0,
+};
 
 fn upgrade(process: &Process, binary_name: &str) -> Result<()> {
     tokio::task::block_in_place(|| process.terminate(GRACE_PERIOD))?;
@@ -92,17 +98,24 @@ async fn wait_for_spare_coordinator(cluster: &Cluster, expected: &str) -> Result
     cluster.wait_until(expected, TIMEOUT, has_readiness).await
 }
 
-/// Checks that the backup of the old version is restored with a mark, which that version lacks, and is then pruned.
-async fn check_backups(cluster: &Cluster, omma: &Omma, folder: &Path, old_backup: &Value) -> Result<()> {
+/// Checks the old version's two backups in `folder`. After the new version has deleted the first one, both versions
+/// must restore the second one, because a rollback needs it.
+async fn check_backups(cluster: &Cluster, omma: &Omma, old_cli: &Path, folder: &Path, backups: &[Value]) -> Result<()> {
     let run = |arguments: &str| run_cli(&binary("omma")?, cluster, folder, arguments);
-    run("restore --from saved --as restored")?;
-    let restore = omma.get_collection("restored").await?.restore;
-    ensure!(restore.is_some_and(|restore| restore.is_finished));
-    ensure!(run("backup -c restored --to copy")?["digest"] == old_backup["digest"]);
+    let first_id = backups[0]["backup"].as_str().context("no backup ID")?;
+    ensure!(run(&format!("backup delete saved --backup {first_id}"))?["complete"] == true);
 
-    run(&format!("backup -c {COLLECTION} --to saved"))?;
-    ensure!(run("backup prune saved --keep 1")?["complete"] == true);
-    Ok(())
+    run_cli(old_cli, cluster, folder, "restore --from saved --as by-old")?;
+    run("restore --from saved --as by-new")?;
+    for name in ["by-old", "by-new"] {
+        ensure!(run(&format!("backup -c {name} --to copies"))?["digest"] == backups[1]["digest"]);
+    }
+    // The old version has no such mark.
+    let restore = omma.get_collection("by-new").await?.restore;
+    ensure!(restore.is_some_and(|restore| restore.is_finished));
+
+    run(&format!("backup -c {COLLECTION} --to saved --keep 1"))?;
+    run("backup verify saved").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,8 +140,13 @@ async fn a_rolling_upgrade_loses_no_write_and_fails_no_search() -> Result<()> {
     let mut load = Load::start(&connections, seed("upgrade"));
     check_stage(&cluster, omma, &mut load, "before", STAGE).await?;
     let folder = tempfile::tempdir()?;
-    let run_old_cli = |arguments: &str| run_cli(&old.join("omma"), &cluster, folder.path(), arguments);
-    let old_backup = run_old_cli(&format!("backup -c {COLLECTION} --to saved"))?;
+    let old_cli = old.join("omma");
+    let mut backups = Vec::new();
+    for _ in 0..2 {
+        let arguments = format!("backup -c {COLLECTION} --to saved");
+        backups.push(run_cli(&old_cli, &cluster, folder.path(), &arguments)?);
+        load.wait_for(FEW_WRITES).await?;
+    }
 
     // Helm replaces the coordinators at the same time as the shard nodes, and relies on their readiness.
     upgrade(cluster.coordinator_process(SPARE_COORDINATOR)?, "omma-coordinator")?;
@@ -160,9 +178,6 @@ async fn a_rolling_upgrade_loses_no_write_and_fails_no_search() -> Result<()> {
     }
     load.finish().await?;
 
-    check_backups(&cluster, omma, folder.path(), &old_backup).await?;
-    // A rollback needs the old version to read a repository that the new one has pruned.
-    run_old_cli("backup verify saved")?;
-    run_old_cli("restore --from saved --as restored-by-old-cli")?;
+    check_backups(&cluster, omma, &old_cli, folder.path(), &backups).await?;
     cluster.wait_converged(TIMEOUT).await.map(drop)
 }
