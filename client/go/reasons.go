@@ -102,6 +102,10 @@ const (
 	ErrMessageTooLarge Reason = "MESSAGE_TOO_LARGE"
 	// The backup's snapshot has expired. Begin the backup again.
 	ErrBackupExpired Reason = "BACKUP_EXPIRED"
+	// A restore into the collection is running or was interrupted. Resume it, or delete the collection.
+	ErrRestoreUnfinished Reason = "RESTORE_UNFINISHED"
+	// The request belongs to a restore that has finished, or that was not begun in this collection.
+	ErrNotRestoring Reason = "NOT_RESTORING"
 	// The write may or may not have taken effect; retry with the same request ID.
 	ErrOutcomeUnknown Reason = "OUTCOME_UNKNOWN"
 	// The deadline passed. A write may still take effect.

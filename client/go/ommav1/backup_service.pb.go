@@ -135,8 +135,11 @@ type BackupImage struct {
 	Values []*BackupValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	// See Image.external_version.
 	ExternalVersion *uint64 `protobuf:"varint,5,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
-	// The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
-	// ID, and restarts its retention period: see Collection.tombstone_retention.
+	// The image was deleted, and only id and external_version are set. Restoring a tombstone restarts its retention
+	// period: see Collection.tombstone_retention.
+	//
+	// The tombstone of an absent image (see Image.absence) has content_digest and values instead, and external_version is
+	// optional. Its create_time is when the image went missing, and is not set for an expired image.
 	IsTombstone   bool `protobuf:"varint,6,opt,name=is_tombstone,json=isTombstone,proto3" json:"is_tombstone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -633,7 +636,10 @@ type RestoreCollectionRequest struct {
 	// GetFieldWeights). All models that the fields use must be loaded in the cluster.
 	Metadata *BackupMetadata `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// See CreateCollectionRequest.request_id.
-	RequestId     string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Any text of up to 128 bytes that identifies the backup. If set, the collection must be new or empty, and is marked
+	// as being restored until FinishRestore: see Collection.restore. Has no effect if it already has this mark.
+	BackupId      string `protobuf:"bytes,4,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -685,6 +691,13 @@ func (x *RestoreCollectionRequest) GetMetadata() *BackupMetadata {
 func (x *RestoreCollectionRequest) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RestoreCollectionRequest) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
 	}
 	return ""
 }
@@ -742,6 +755,9 @@ type RestoreImagesRequest struct {
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// See IngestImagesRequest.collection_uid.
 	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING unless that restore is unfinished. If empty, the
+	// collection must have no unfinished restore, and IDs that have a tombstone are skipped, too.
+	BackupId      string `protobuf:"bytes,5,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -804,9 +820,16 @@ func (x *RestoreImagesRequest) GetCollectionUid() uint64 {
 	return 0
 }
 
+func (x *RestoreImagesRequest) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
 type RestoreImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Excludes tombstones.
+	// Excludes tombstones, and images that were skipped because their IDs are in use.
 	RestoredCount uint32 `protobuf:"varint,1,opt,name=restored_count,json=restoredCount,proto3" json:"restored_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -847,6 +870,121 @@ func (x *RestoreImagesResponse) GetRestoredCount() uint32 {
 		return x.RestoredCount
 	}
 	return 0
+}
+
+type FinishRestoreRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING if the latest restore used another backup.
+	BackupId string `protobuf:"bytes,2,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	// See CreateCollectionRequest.request_id.
+	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// See IngestImagesRequest.collection_uid.
+	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishRestoreRequest) Reset() {
+	*x = FinishRestoreRequest{}
+	mi := &file_omma_v1_backup_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishRestoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishRestoreRequest) ProtoMessage() {}
+
+func (x *FinishRestoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_backup_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishRestoreRequest.ProtoReflect.Descriptor instead.
+func (*FinishRestoreRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_backup_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *FinishRestoreRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *FinishRestoreRequest) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *FinishRestoreRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *FinishRestoreRequest) GetCollectionUid() uint64 {
+	if x != nil {
+		return x.CollectionUid
+	}
+	return 0
+}
+
+type FinishRestoreResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishRestoreResponse) Reset() {
+	*x = FinishRestoreResponse{}
+	mi := &file_omma_v1_backup_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishRestoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishRestoreResponse) ProtoMessage() {}
+
+func (x *FinishRestoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_backup_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishRestoreResponse.ProtoReflect.Descriptor instead.
+func (*FinishRestoreResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_backup_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *FinishRestoreResponse) GetCollection() *Collection {
+	if x != nil {
+		return x.Collection
+	}
+	return nil
 }
 
 var File_omma_v1_backup_service_proto protoreflect.FileDescriptor
@@ -907,18 +1045,19 @@ const file_omma_v1_backup_service_proto_rawDesc = "" +
 	"\adigests\x18\x03 \x01(\fR\adigests\x12\x1d\n" +
 	"\n" +
 	"key_deltas\x18\x04 \x03(\x04R\tkeyDeltas\x12'\n" +
-	"\x0ftombstone_count\x18\x05 \x01(\rR\x0etombstoneCount\"\x8e\x01\n" +
+	"\x0ftombstone_count\x18\x05 \x01(\rR\x0etombstoneCount\"\xab\x01\n" +
 	"\x18RestoreCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x123\n" +
 	"\bmetadata\x18\x02 \x01(\v2\x17.omma.v1.BackupMetadataR\bmetadata\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x03 \x01(\tR\trequestId\"P\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1b\n" +
+	"\tbackup_id\x18\x04 \x01(\tR\bbackupId\"P\n" +
 	"\x19RestoreCollectionResponse\x123\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
-	"collection\"\xaa\x01\n" +
+	"collection\"\xc7\x01\n" +
 	"\x14RestoreImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -926,15 +1065,29 @@ const file_omma_v1_backup_service_proto_rawDesc = "" +
 	"\x06images\x18\x02 \x03(\v2\x14.omma.v1.BackupImageR\x06images\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
-	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\">\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\x12\x1b\n" +
+	"\tbackup_id\x18\x05 \x01(\tR\bbackupId\">\n" +
 	"\x15RestoreImagesResponse\x12%\n" +
-	"\x0erestored_count\x18\x01 \x01(\rR\rrestoredCount2\xcc\x02\n" +
+	"\x0erestored_count\x18\x01 \x01(\rR\rrestoredCount\"\x99\x01\n" +
+	"\x14FinishRestoreRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12\x1b\n" +
+	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"L\n" +
+	"\x15FinishRestoreResponse\x123\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\v2\x13.omma.v1.CollectionR\n" +
+	"collection2\x9c\x03\n" +
 	"\rBackupService\x12H\n" +
 	"\vBeginBackup\x12\x1b.omma.v1.BeginBackupRequest\x1a\x1c.omma.v1.BeginBackupResponse\x12E\n" +
 	"\n" +
 	"ReadBackup\x12\x1a.omma.v1.ReadBackupRequest\x1a\x1b.omma.v1.ReadBackupResponse\x12Z\n" +
 	"\x11RestoreCollection\x12!.omma.v1.RestoreCollectionRequest\x1a\".omma.v1.RestoreCollectionResponse\x12N\n" +
-	"\rRestoreImages\x12\x1d.omma.v1.RestoreImagesRequest\x1a\x1e.omma.v1.RestoreImagesResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
+	"\rRestoreImages\x12\x1d.omma.v1.RestoreImagesRequest\x1a\x1e.omma.v1.RestoreImagesResponse\x12N\n" +
+	"\rFinishRestore\x12\x1d.omma.v1.FinishRestoreRequest\x1a\x1e.omma.v1.FinishRestoreResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
 
 var (
 	file_omma_v1_backup_service_proto_rawDescOnce sync.Once
@@ -948,7 +1101,7 @@ func file_omma_v1_backup_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_backup_service_proto_rawDescData
 }
 
-var file_omma_v1_backup_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_omma_v1_backup_service_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_omma_v1_backup_service_proto_goTypes = []any{
 	(*BackupMetadata)(nil),            // 0: omma.v1.BackupMetadata
 	(*BackupSubscription)(nil),        // 1: omma.v1.BackupSubscription
@@ -963,33 +1116,38 @@ var file_omma_v1_backup_service_proto_goTypes = []any{
 	(*RestoreCollectionResponse)(nil), // 10: omma.v1.RestoreCollectionResponse
 	(*RestoreImagesRequest)(nil),      // 11: omma.v1.RestoreImagesRequest
 	(*RestoreImagesResponse)(nil),     // 12: omma.v1.RestoreImagesResponse
-	(*Collection)(nil),                // 13: omma.v1.Collection
-	(*timestamppb.Timestamp)(nil),     // 14: google.protobuf.Timestamp
+	(*FinishRestoreRequest)(nil),      // 13: omma.v1.FinishRestoreRequest
+	(*FinishRestoreResponse)(nil),     // 14: omma.v1.FinishRestoreResponse
+	(*Collection)(nil),                // 15: omma.v1.Collection
+	(*timestamppb.Timestamp)(nil),     // 16: google.protobuf.Timestamp
 }
 var file_omma_v1_backup_service_proto_depIdxs = []int32{
-	13, // 0: omma.v1.BackupMetadata.collection:type_name -> omma.v1.Collection
+	15, // 0: omma.v1.BackupMetadata.collection:type_name -> omma.v1.Collection
 	1,  // 1: omma.v1.BackupMetadata.subscriptions:type_name -> omma.v1.BackupSubscription
-	14, // 2: omma.v1.BackupImage.create_time:type_name -> google.protobuf.Timestamp
+	16, // 2: omma.v1.BackupImage.create_time:type_name -> google.protobuf.Timestamp
 	3,  // 3: omma.v1.BackupImage.values:type_name -> omma.v1.BackupValue
 	0,  // 4: omma.v1.BeginBackupResponse.metadata:type_name -> omma.v1.BackupMetadata
 	6,  // 5: omma.v1.BeginBackupResponse.group_backups:type_name -> omma.v1.GroupBackup
 	2,  // 6: omma.v1.ReadBackupResponse.images:type_name -> omma.v1.BackupImage
 	0,  // 7: omma.v1.RestoreCollectionRequest.metadata:type_name -> omma.v1.BackupMetadata
-	13, // 8: omma.v1.RestoreCollectionResponse.collection:type_name -> omma.v1.Collection
+	15, // 8: omma.v1.RestoreCollectionResponse.collection:type_name -> omma.v1.Collection
 	2,  // 9: omma.v1.RestoreImagesRequest.images:type_name -> omma.v1.BackupImage
-	4,  // 10: omma.v1.BackupService.BeginBackup:input_type -> omma.v1.BeginBackupRequest
-	7,  // 11: omma.v1.BackupService.ReadBackup:input_type -> omma.v1.ReadBackupRequest
-	9,  // 12: omma.v1.BackupService.RestoreCollection:input_type -> omma.v1.RestoreCollectionRequest
-	11, // 13: omma.v1.BackupService.RestoreImages:input_type -> omma.v1.RestoreImagesRequest
-	5,  // 14: omma.v1.BackupService.BeginBackup:output_type -> omma.v1.BeginBackupResponse
-	8,  // 15: omma.v1.BackupService.ReadBackup:output_type -> omma.v1.ReadBackupResponse
-	10, // 16: omma.v1.BackupService.RestoreCollection:output_type -> omma.v1.RestoreCollectionResponse
-	12, // 17: omma.v1.BackupService.RestoreImages:output_type -> omma.v1.RestoreImagesResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	15, // 10: omma.v1.FinishRestoreResponse.collection:type_name -> omma.v1.Collection
+	4,  // 11: omma.v1.BackupService.BeginBackup:input_type -> omma.v1.BeginBackupRequest
+	7,  // 12: omma.v1.BackupService.ReadBackup:input_type -> omma.v1.ReadBackupRequest
+	9,  // 13: omma.v1.BackupService.RestoreCollection:input_type -> omma.v1.RestoreCollectionRequest
+	11, // 14: omma.v1.BackupService.RestoreImages:input_type -> omma.v1.RestoreImagesRequest
+	13, // 15: omma.v1.BackupService.FinishRestore:input_type -> omma.v1.FinishRestoreRequest
+	5,  // 16: omma.v1.BackupService.BeginBackup:output_type -> omma.v1.BeginBackupResponse
+	8,  // 17: omma.v1.BackupService.ReadBackup:output_type -> omma.v1.ReadBackupResponse
+	10, // 18: omma.v1.BackupService.RestoreCollection:output_type -> omma.v1.RestoreCollectionResponse
+	12, // 19: omma.v1.BackupService.RestoreImages:output_type -> omma.v1.RestoreImagesResponse
+	14, // 20: omma.v1.BackupService.FinishRestore:output_type -> omma.v1.FinishRestoreResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_backup_service_proto_init() }
@@ -1005,7 +1163,7 @@ func file_omma_v1_backup_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_backup_service_proto_rawDesc), len(file_omma_v1_backup_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	BackupService_ReadBackup_FullMethodName        = "/omma.v1.BackupService/ReadBackup"
 	BackupService_RestoreCollection_FullMethodName = "/omma.v1.BackupService/RestoreCollection"
 	BackupService_RestoreImages_FullMethodName     = "/omma.v1.BackupService/RestoreImages"
+	BackupService_FinishRestore_FullMethodName     = "/omma.v1.BackupService/FinishRestore"
 )
 
 // BackupServiceClient is the client API for BackupService service.
@@ -40,12 +41,15 @@ type BackupServiceClient interface {
 	ReadBackup(ctx context.Context, in *ReadBackupRequest, opts ...grpc.CallOption) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-	// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
-	// images when the backup was taken. This restarts the computation.
+	// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+	// computed for existing images when the backup was taken. This restarts the computation.
 	RestoreCollection(ctx context.Context, in *RestoreCollectionRequest, opts ...grpc.CallOption) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
-	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+	// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+	// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
 	RestoreImages(ctx context.Context, in *RestoreImagesRequest, opts ...grpc.CallOption) (*RestoreImagesResponse, error)
+	// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+	// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+	FinishRestore(ctx context.Context, in *FinishRestoreRequest, opts ...grpc.CallOption) (*FinishRestoreResponse, error)
 }
 
 type backupServiceClient struct {
@@ -96,6 +100,16 @@ func (c *backupServiceClient) RestoreImages(ctx context.Context, in *RestoreImag
 	return out, nil
 }
 
+func (c *backupServiceClient) FinishRestore(ctx context.Context, in *FinishRestoreRequest, opts ...grpc.CallOption) (*FinishRestoreResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinishRestoreResponse)
+	err := c.cc.Invoke(ctx, BackupService_FinishRestore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupServiceServer is the server API for BackupService service.
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
@@ -111,12 +125,15 @@ type BackupServiceServer interface {
 	ReadBackup(context.Context, *ReadBackupRequest) (*ReadBackupResponse, error)
 	// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
 	// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-	// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
-	// images when the backup was taken. This restarts the computation.
+	// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+	// computed for existing images when the backup was taken. This restarts the computation.
 	RestoreCollection(context.Context, *RestoreCollectionRequest) (*RestoreCollectionResponse, error)
-	// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
-	// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+	// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+	// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
 	RestoreImages(context.Context, *RestoreImagesRequest) (*RestoreImagesResponse, error)
+	// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+	// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+	FinishRestore(context.Context, *FinishRestoreRequest) (*FinishRestoreResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }
 
@@ -138,6 +155,9 @@ func (UnimplementedBackupServiceServer) RestoreCollection(context.Context, *Rest
 }
 func (UnimplementedBackupServiceServer) RestoreImages(context.Context, *RestoreImagesRequest) (*RestoreImagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreImages not implemented")
+}
+func (UnimplementedBackupServiceServer) FinishRestore(context.Context, *FinishRestoreRequest) (*FinishRestoreResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishRestore not implemented")
 }
 func (UnimplementedBackupServiceServer) mustEmbedUnimplementedBackupServiceServer() {}
 func (UnimplementedBackupServiceServer) testEmbeddedByValue()                       {}
@@ -232,6 +252,24 @@ func _BackupService_RestoreImages_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_FinishRestore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishRestoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).FinishRestore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_FinishRestore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).FinishRestore(ctx, req.(*FinishRestoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BackupService_ServiceDesc is the grpc.ServiceDesc for BackupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -254,6 +292,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RestoreImages",
 			Handler:    _BackupService_RestoreImages_Handler,
+		},
+		{
+			MethodName: "FinishRestore",
+			Handler:    _BackupService_FinishRestore_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

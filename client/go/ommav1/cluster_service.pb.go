@@ -541,6 +541,271 @@ func (SyncState) EnumDescriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{8}
 }
 
+type EraseDeletedDataRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See CreateCollectionRequest.request_id.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EraseDeletedDataRequest) Reset() {
+	*x = EraseDeletedDataRequest{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseDeletedDataRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseDeletedDataRequest) ProtoMessage() {}
+
+func (x *EraseDeletedDataRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseDeletedDataRequest.ProtoReflect.Descriptor instead.
+func (*EraseDeletedDataRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *EraseDeletedDataRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type EraseDeletedDataResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ErasureId     uint64                 `protobuf:"varint,1,opt,name=erasure_id,json=erasureId,proto3" json:"erasure_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EraseDeletedDataResponse) Reset() {
+	*x = EraseDeletedDataResponse{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseDeletedDataResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseDeletedDataResponse) ProtoMessage() {}
+
+func (x *EraseDeletedDataResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseDeletedDataResponse.ProtoReflect.Descriptor instead.
+func (*EraseDeletedDataResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EraseDeletedDataResponse) GetErasureId() uint64 {
+	if x != nil {
+		return x.ErasureId
+	}
+	return 0
+}
+
+type GetErasureRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ErasureId     uint64                 `protobuf:"varint,1,opt,name=erasure_id,json=erasureId,proto3" json:"erasure_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetErasureRequest) Reset() {
+	*x = GetErasureRequest{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetErasureRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetErasureRequest) ProtoMessage() {}
+
+func (x *GetErasureRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetErasureRequest.ProtoReflect.Descriptor instead.
+func (*GetErasureRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GetErasureRequest) GetErasureId() uint64 {
+	if x != nil {
+		return x.ErasureId
+	}
+	return 0
+}
+
+type GetErasureResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Every node has completed the erasure.
+	Done          bool           `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	Nodes         []*NodeErasure `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetErasureResponse) Reset() {
+	*x = GetErasureResponse{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetErasureResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetErasureResponse) ProtoMessage() {}
+
+func (x *GetErasureResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetErasureResponse.ProtoReflect.Descriptor instead.
+func (*GetErasureResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GetErasureResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *GetErasureResponse) GetNodes() []*NodeErasure {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+// The progress of an erasure on one shard node.
+type NodeErasure struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	NodeId  uint64                 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// A node that is unreachable completes the erasure when it returns.
+	Reachable bool `protobuf:"varint,3,opt,name=reachable,proto3" json:"reachable,omitempty"`
+	Done      bool `protobuf:"varint,4,opt,name=done,proto3" json:"done,omitempty"`
+	// What the node is doing or waiting for, if it is reachable and not done.
+	Activity      string `protobuf:"bytes,5,opt,name=activity,proto3" json:"activity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeErasure) Reset() {
+	*x = NodeErasure{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeErasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeErasure) ProtoMessage() {}
+
+func (x *NodeErasure) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeErasure.ProtoReflect.Descriptor instead.
+func (*NodeErasure) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NodeErasure) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *NodeErasure) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *NodeErasure) GetReachable() bool {
+	if x != nil {
+		return x.Reachable
+	}
+	return false
+}
+
+func (x *NodeErasure) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *NodeErasure) GetActivity() string {
+	if x != nil {
+		return x.Activity
+	}
+	return ""
+}
+
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The node's ID in decimal, or its address.
@@ -553,7 +818,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[0]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +830,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[0]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +843,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -604,7 +869,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[1]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +881,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[1]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +894,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DrainNodeResponse) GetNodeId() uint64 {
@@ -651,7 +916,7 @@ type UndrainNodeRequest struct {
 
 func (x *UndrainNodeRequest) Reset() {
 	*x = UndrainNodeRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[2]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +928,7 @@ func (x *UndrainNodeRequest) String() string {
 func (*UndrainNodeRequest) ProtoMessage() {}
 
 func (x *UndrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[2]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +941,7 @@ func (x *UndrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*UndrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UndrainNodeRequest) GetNode() string {
@@ -702,7 +967,7 @@ type UndrainNodeResponse struct {
 
 func (x *UndrainNodeResponse) Reset() {
 	*x = UndrainNodeResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[3]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +979,7 @@ func (x *UndrainNodeResponse) String() string {
 func (*UndrainNodeResponse) ProtoMessage() {}
 
 func (x *UndrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[3]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +992,7 @@ func (x *UndrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*UndrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UndrainNodeResponse) GetNodeId() uint64 {
@@ -749,7 +1014,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[4]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +1026,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[4]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +1039,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -800,7 +1065,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[5]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +1077,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[5]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +1090,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveNodeResponse) GetNodeId() uint64 {
@@ -845,7 +1110,7 @@ type PauseMovesRequest struct {
 
 func (x *PauseMovesRequest) Reset() {
 	*x = PauseMovesRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[6]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1122,7 @@ func (x *PauseMovesRequest) String() string {
 func (*PauseMovesRequest) ProtoMessage() {}
 
 func (x *PauseMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[6]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1135,7 @@ func (x *PauseMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesRequest.ProtoReflect.Descriptor instead.
 func (*PauseMovesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PauseMovesRequest) GetRequestId() string {
@@ -888,7 +1153,7 @@ type PauseMovesResponse struct {
 
 func (x *PauseMovesResponse) Reset() {
 	*x = PauseMovesResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[7]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1165,7 @@ func (x *PauseMovesResponse) String() string {
 func (*PauseMovesResponse) ProtoMessage() {}
 
 func (x *PauseMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[7]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1178,7 @@ func (x *PauseMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesResponse.ProtoReflect.Descriptor instead.
 func (*PauseMovesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{12}
 }
 
 type ResumeMovesRequest struct {
@@ -926,7 +1191,7 @@ type ResumeMovesRequest struct {
 
 func (x *ResumeMovesRequest) Reset() {
 	*x = ResumeMovesRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[8]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1203,7 @@ func (x *ResumeMovesRequest) String() string {
 func (*ResumeMovesRequest) ProtoMessage() {}
 
 func (x *ResumeMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[8]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1216,7 @@ func (x *ResumeMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMovesRequest.ProtoReflect.Descriptor instead.
 func (*ResumeMovesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeMovesRequest) GetRequestId() string {
@@ -969,7 +1234,7 @@ type ResumeMovesResponse struct {
 
 func (x *ResumeMovesResponse) Reset() {
 	*x = ResumeMovesResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[9]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1246,7 @@ func (x *ResumeMovesResponse) String() string {
 func (*ResumeMovesResponse) ProtoMessage() {}
 
 func (x *ResumeMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[9]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1259,7 @@ func (x *ResumeMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeMovesResponse.ProtoReflect.Descriptor instead.
 func (*ResumeMovesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{14}
 }
 
 type SetGroupCountRequest struct {
@@ -1009,7 +1274,7 @@ type SetGroupCountRequest struct {
 
 func (x *SetGroupCountRequest) Reset() {
 	*x = SetGroupCountRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[10]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1286,7 @@ func (x *SetGroupCountRequest) String() string {
 func (*SetGroupCountRequest) ProtoMessage() {}
 
 func (x *SetGroupCountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[10]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1299,7 @@ func (x *SetGroupCountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupCountRequest.ProtoReflect.Descriptor instead.
 func (*SetGroupCountRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetGroupCountRequest) GetGroupCount() uint32 {
@@ -1059,7 +1324,7 @@ type SetGroupCountResponse struct {
 
 func (x *SetGroupCountResponse) Reset() {
 	*x = SetGroupCountResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[11]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1336,7 @@ func (x *SetGroupCountResponse) String() string {
 func (*SetGroupCountResponse) ProtoMessage() {}
 
 func (x *SetGroupCountResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[11]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1349,7 @@ func (x *SetGroupCountResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupCountResponse.ProtoReflect.Descriptor instead.
 func (*SetGroupCountResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{16}
 }
 
 type RecoverClusterRequest struct {
@@ -1099,7 +1364,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1376,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1389,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecoverClusterRequest) GetLostNodeIds() []uint64 {
@@ -1159,7 +1424,7 @@ type RecoverClusterResponse struct {
 
 func (x *RecoverClusterResponse) Reset() {
 	*x = RecoverClusterResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1436,7 @@ func (x *RecoverClusterResponse) String() string {
 func (*RecoverClusterResponse) ProtoMessage() {}
 
 func (x *RecoverClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1449,7 @@ func (x *RecoverClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterResponse.ProtoReflect.Descriptor instead.
 func (*RecoverClusterResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecoverClusterResponse) GetState() RecoveryState {
@@ -1241,7 +1506,7 @@ type RecoveryNode struct {
 
 func (x *RecoveryNode) Reset() {
 	*x = RecoveryNode{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1518,7 @@ func (x *RecoveryNode) String() string {
 func (*RecoveryNode) ProtoMessage() {}
 
 func (x *RecoveryNode) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1531,7 @@ func (x *RecoveryNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryNode.ProtoReflect.Descriptor instead.
 func (*RecoveryNode) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RecoveryNode) GetNodeId() uint64 {
@@ -1311,7 +1576,7 @@ type GroupRecovery struct {
 
 func (x *GroupRecovery) Reset() {
 	*x = GroupRecovery{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1588,7 @@ func (x *GroupRecovery) String() string {
 func (*GroupRecovery) ProtoMessage() {}
 
 func (x *GroupRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1601,7 @@ func (x *GroupRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecovery.ProtoReflect.Descriptor instead.
 func (*GroupRecovery) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupRecovery) GetGroupId() uint32 {
@@ -1400,7 +1665,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1677,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1690,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListMovesRequest) GetPageSize() int32 {
@@ -1458,7 +1723,7 @@ type ListMovesResponse struct {
 
 func (x *ListMovesResponse) Reset() {
 	*x = ListMovesResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1735,7 @@ func (x *ListMovesResponse) String() string {
 func (*ListMovesResponse) ProtoMessage() {}
 
 func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1748,7 @@ func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesResponse.ProtoReflect.Descriptor instead.
 func (*ListMovesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListMovesResponse) GetMoves() []*Move {
@@ -1535,7 +1800,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1812,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1825,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SlotMove) GetMoveId() uint64 {
@@ -1647,7 +1912,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1924,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1937,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Move) GetGroupId() uint32 {
@@ -1746,7 +2011,7 @@ type GetClusterStatusRequest struct {
 
 func (x *GetClusterStatusRequest) Reset() {
 	*x = GetClusterStatusRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +2023,7 @@ func (x *GetClusterStatusRequest) String() string {
 func (*GetClusterStatusRequest) ProtoMessage() {}
 
 func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +2036,7 @@ func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{25}
 }
 
 type GetClusterStatusResponse struct {
@@ -1799,7 +2064,7 @@ type GetClusterStatusResponse struct {
 
 func (x *GetClusterStatusResponse) Reset() {
 	*x = GetClusterStatusResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +2076,7 @@ func (x *GetClusterStatusResponse) String() string {
 func (*GetClusterStatusResponse) ProtoMessage() {}
 
 func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +2089,7 @@ func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetClusterStatusResponse) GetClusterId() string {
@@ -1911,7 +2176,7 @@ type ClusterHealth struct {
 
 func (x *ClusterHealth) Reset() {
 	*x = ClusterHealth{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2188,7 @@ func (x *ClusterHealth) String() string {
 func (*ClusterHealth) ProtoMessage() {}
 
 func (x *ClusterHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2201,7 @@ func (x *ClusterHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterHealth.ProtoReflect.Descriptor instead.
 func (*ClusterHealth) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClusterHealth) GetState() HealthState {
@@ -1976,7 +2241,7 @@ type EncoderNodeStatus struct {
 
 func (x *EncoderNodeStatus) Reset() {
 	*x = EncoderNodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2253,7 @@ func (x *EncoderNodeStatus) String() string {
 func (*EncoderNodeStatus) ProtoMessage() {}
 
 func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2266,7 @@ func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderNodeStatus.ProtoReflect.Descriptor instead.
 func (*EncoderNodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EncoderNodeStatus) GetNodeId() uint64 {
@@ -2053,7 +2318,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2330,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2343,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -2172,7 +2437,7 @@ type ModelStatus struct {
 
 func (x *ModelStatus) Reset() {
 	*x = ModelStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2449,7 @@ func (x *ModelStatus) String() string {
 func (*ModelStatus) ProtoMessage() {}
 
 func (x *ModelStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2462,7 @@ func (x *ModelStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStatus.ProtoReflect.Descriptor instead.
 func (*ModelStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ModelStatus) GetName() string {
@@ -2262,7 +2527,7 @@ type EncoderStatus struct {
 
 func (x *EncoderStatus) Reset() {
 	*x = EncoderStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2539,7 @@ func (x *EncoderStatus) String() string {
 func (*EncoderStatus) ProtoMessage() {}
 
 func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2552,7 @@ func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderStatus.ProtoReflect.Descriptor instead.
 func (*EncoderStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EncoderStatus) GetModel() string {
@@ -2356,7 +2621,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2633,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2646,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{27}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GroupStatus) GetGroupId() uint32 {
@@ -2463,7 +2728,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2740,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2753,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{28}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReplicaStatus) GetNodeId() uint64 {
@@ -2593,7 +2858,25 @@ var File_omma_v1_cluster_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1domma/v1/cluster_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/field.proto\"E\n" +
+	"\x1domma/v1/cluster_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/field.proto\"8\n" +
+	"\x17EraseDeletedDataRequest\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tR\trequestId\"9\n" +
+	"\x18EraseDeletedDataResponse\x12\x1d\n" +
+	"\n" +
+	"erasure_id\x18\x01 \x01(\x04R\terasureId\"2\n" +
+	"\x11GetErasureRequest\x12\x1d\n" +
+	"\n" +
+	"erasure_id\x18\x01 \x01(\x04R\terasureId\"T\n" +
+	"\x12GetErasureResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x12*\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x14.omma.v1.NodeErasureR\x05nodes\"\x8e\x01\n" +
+	"\vNodeErasure\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1c\n" +
+	"\treachable\x18\x03 \x01(\bR\treachable\x12\x12\n" +
+	"\x04done\x18\x04 \x01(\bR\x04done\x12\x1a\n" +
+	"\bactivity\x18\x05 \x01(\tR\bactivity\"E\n" +
 	"\x10DrainNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
@@ -2814,7 +3097,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x16SYNC_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12SYNC_STATE_IN_SYNC\x10\x01\x12\x1a\n" +
 	"\x16SYNC_STATE_CATCHING_UP\x10\x02\x12\x17\n" +
-	"\x13SYNC_STATE_DIVERGED\x10\x032\xb6\x05\n" +
+	"\x13SYNC_STATE_DIVERGED\x10\x032\xd6\x06\n" +
 	"\x0eClusterService\x12W\n" +
 	"\x10GetClusterStatus\x12 .omma.v1.GetClusterStatusRequest\x1a!.omma.v1.GetClusterStatusResponse\x12B\n" +
 	"\tDrainNode\x12\x19.omma.v1.DrainNodeRequest\x1a\x1a.omma.v1.DrainNodeResponse\x12H\n" +
@@ -2826,7 +3109,10 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\vResumeMoves\x12\x1b.omma.v1.ResumeMovesRequest\x1a\x1c.omma.v1.ResumeMovesResponse\x12B\n" +
 	"\tListMoves\x12\x19.omma.v1.ListMovesRequest\x1a\x1a.omma.v1.ListMovesResponse\x12N\n" +
 	"\rSetGroupCount\x12\x1d.omma.v1.SetGroupCountRequest\x1a\x1e.omma.v1.SetGroupCountResponse\x12Q\n" +
-	"\x0eRecoverCluster\x12\x1e.omma.v1.RecoverClusterRequest\x1a\x1f.omma.v1.RecoverClusterResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
+	"\x0eRecoverCluster\x12\x1e.omma.v1.RecoverClusterRequest\x1a\x1f.omma.v1.RecoverClusterResponse\x12W\n" +
+	"\x10EraseDeletedData\x12 .omma.v1.EraseDeletedDataRequest\x1a!.omma.v1.EraseDeletedDataResponse\x12E\n" +
+	"\n" +
+	"GetErasure\x12\x1a.omma.v1.GetErasureRequest\x1a\x1b.omma.v1.GetErasureResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
 
 var (
 	file_omma_v1_cluster_service_proto_rawDescOnce sync.Once
@@ -2841,7 +3127,7 @@ func file_omma_v1_cluster_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_cluster_service_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_omma_v1_cluster_service_proto_goTypes = []any{
 	(RecoveryState)(0),               // 0: omma.v1.RecoveryState
 	(RecoveryAction)(0),              // 1: omma.v1.RecoveryAction
@@ -2852,92 +3138,102 @@ var file_omma_v1_cluster_service_proto_goTypes = []any{
 	(HealthState)(0),                 // 6: omma.v1.HealthState
 	(ReplicaRole)(0),                 // 7: omma.v1.ReplicaRole
 	(SyncState)(0),                   // 8: omma.v1.SyncState
-	(*DrainNodeRequest)(nil),         // 9: omma.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),        // 10: omma.v1.DrainNodeResponse
-	(*UndrainNodeRequest)(nil),       // 11: omma.v1.UndrainNodeRequest
-	(*UndrainNodeResponse)(nil),      // 12: omma.v1.UndrainNodeResponse
-	(*RemoveNodeRequest)(nil),        // 13: omma.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 14: omma.v1.RemoveNodeResponse
-	(*PauseMovesRequest)(nil),        // 15: omma.v1.PauseMovesRequest
-	(*PauseMovesResponse)(nil),       // 16: omma.v1.PauseMovesResponse
-	(*ResumeMovesRequest)(nil),       // 17: omma.v1.ResumeMovesRequest
-	(*ResumeMovesResponse)(nil),      // 18: omma.v1.ResumeMovesResponse
-	(*SetGroupCountRequest)(nil),     // 19: omma.v1.SetGroupCountRequest
-	(*SetGroupCountResponse)(nil),    // 20: omma.v1.SetGroupCountResponse
-	(*RecoverClusterRequest)(nil),    // 21: omma.v1.RecoverClusterRequest
-	(*RecoverClusterResponse)(nil),   // 22: omma.v1.RecoverClusterResponse
-	(*RecoveryNode)(nil),             // 23: omma.v1.RecoveryNode
-	(*GroupRecovery)(nil),            // 24: omma.v1.GroupRecovery
-	(*ListMovesRequest)(nil),         // 25: omma.v1.ListMovesRequest
-	(*ListMovesResponse)(nil),        // 26: omma.v1.ListMovesResponse
-	(*SlotMove)(nil),                 // 27: omma.v1.SlotMove
-	(*Move)(nil),                     // 28: omma.v1.Move
-	(*GetClusterStatusRequest)(nil),  // 29: omma.v1.GetClusterStatusRequest
-	(*GetClusterStatusResponse)(nil), // 30: omma.v1.GetClusterStatusResponse
-	(*ClusterHealth)(nil),            // 31: omma.v1.ClusterHealth
-	(*EncoderNodeStatus)(nil),        // 32: omma.v1.EncoderNodeStatus
-	(*NodeStatus)(nil),               // 33: omma.v1.NodeStatus
-	(*ModelStatus)(nil),              // 34: omma.v1.ModelStatus
-	(*EncoderStatus)(nil),            // 35: omma.v1.EncoderStatus
-	(*GroupStatus)(nil),              // 36: omma.v1.GroupStatus
-	(*ReplicaStatus)(nil),            // 37: omma.v1.ReplicaStatus
-	(*durationpb.Duration)(nil),      // 38: google.protobuf.Duration
-	(*VectorSpace)(nil),              // 39: omma.v1.VectorSpace
+	(*EraseDeletedDataRequest)(nil),  // 9: omma.v1.EraseDeletedDataRequest
+	(*EraseDeletedDataResponse)(nil), // 10: omma.v1.EraseDeletedDataResponse
+	(*GetErasureRequest)(nil),        // 11: omma.v1.GetErasureRequest
+	(*GetErasureResponse)(nil),       // 12: omma.v1.GetErasureResponse
+	(*NodeErasure)(nil),              // 13: omma.v1.NodeErasure
+	(*DrainNodeRequest)(nil),         // 14: omma.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),        // 15: omma.v1.DrainNodeResponse
+	(*UndrainNodeRequest)(nil),       // 16: omma.v1.UndrainNodeRequest
+	(*UndrainNodeResponse)(nil),      // 17: omma.v1.UndrainNodeResponse
+	(*RemoveNodeRequest)(nil),        // 18: omma.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 19: omma.v1.RemoveNodeResponse
+	(*PauseMovesRequest)(nil),        // 20: omma.v1.PauseMovesRequest
+	(*PauseMovesResponse)(nil),       // 21: omma.v1.PauseMovesResponse
+	(*ResumeMovesRequest)(nil),       // 22: omma.v1.ResumeMovesRequest
+	(*ResumeMovesResponse)(nil),      // 23: omma.v1.ResumeMovesResponse
+	(*SetGroupCountRequest)(nil),     // 24: omma.v1.SetGroupCountRequest
+	(*SetGroupCountResponse)(nil),    // 25: omma.v1.SetGroupCountResponse
+	(*RecoverClusterRequest)(nil),    // 26: omma.v1.RecoverClusterRequest
+	(*RecoverClusterResponse)(nil),   // 27: omma.v1.RecoverClusterResponse
+	(*RecoveryNode)(nil),             // 28: omma.v1.RecoveryNode
+	(*GroupRecovery)(nil),            // 29: omma.v1.GroupRecovery
+	(*ListMovesRequest)(nil),         // 30: omma.v1.ListMovesRequest
+	(*ListMovesResponse)(nil),        // 31: omma.v1.ListMovesResponse
+	(*SlotMove)(nil),                 // 32: omma.v1.SlotMove
+	(*Move)(nil),                     // 33: omma.v1.Move
+	(*GetClusterStatusRequest)(nil),  // 34: omma.v1.GetClusterStatusRequest
+	(*GetClusterStatusResponse)(nil), // 35: omma.v1.GetClusterStatusResponse
+	(*ClusterHealth)(nil),            // 36: omma.v1.ClusterHealth
+	(*EncoderNodeStatus)(nil),        // 37: omma.v1.EncoderNodeStatus
+	(*NodeStatus)(nil),               // 38: omma.v1.NodeStatus
+	(*ModelStatus)(nil),              // 39: omma.v1.ModelStatus
+	(*EncoderStatus)(nil),            // 40: omma.v1.EncoderStatus
+	(*GroupStatus)(nil),              // 41: omma.v1.GroupStatus
+	(*ReplicaStatus)(nil),            // 42: omma.v1.ReplicaStatus
+	(*durationpb.Duration)(nil),      // 43: google.protobuf.Duration
+	(*VectorSpace)(nil),              // 44: omma.v1.VectorSpace
 }
 var file_omma_v1_cluster_service_proto_depIdxs = []int32{
-	0,  // 0: omma.v1.RecoverClusterResponse.state:type_name -> omma.v1.RecoveryState
-	23, // 1: omma.v1.RecoverClusterResponse.surviving_nodes:type_name -> omma.v1.RecoveryNode
-	23, // 2: omma.v1.RecoverClusterResponse.lost_nodes:type_name -> omma.v1.RecoveryNode
-	24, // 3: omma.v1.RecoverClusterResponse.groups:type_name -> omma.v1.GroupRecovery
-	1,  // 4: omma.v1.GroupRecovery.action:type_name -> omma.v1.RecoveryAction
-	28, // 5: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
-	27, // 6: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
-	2,  // 7: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
-	38, // 8: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
-	38, // 9: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
-	3,  // 10: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
-	4,  // 11: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
-	38, // 12: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
-	38, // 13: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
-	33, // 14: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
-	36, // 15: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
-	39, // 16: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
-	32, // 17: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
-	31, // 18: omma.v1.GetClusterStatusResponse.health:type_name -> omma.v1.ClusterHealth
-	6,  // 19: omma.v1.ClusterHealth.state:type_name -> omma.v1.HealthState
-	34, // 20: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
-	38, // 21: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
-	35, // 22: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
-	5,  // 23: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
-	34, // 24: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
-	39, // 25: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
-	37, // 26: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
-	8,  // 27: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
-	6,  // 28: omma.v1.GroupStatus.health:type_name -> omma.v1.HealthState
-	7,  // 29: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
-	29, // 30: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
-	9,  // 31: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
-	11, // 32: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
-	13, // 33: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
-	15, // 34: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
-	17, // 35: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
-	25, // 36: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
-	19, // 37: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
-	21, // 38: omma.v1.ClusterService.RecoverCluster:input_type -> omma.v1.RecoverClusterRequest
-	30, // 39: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
-	10, // 40: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
-	12, // 41: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
-	14, // 42: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
-	16, // 43: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
-	18, // 44: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
-	26, // 45: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
-	20, // 46: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
-	22, // 47: omma.v1.ClusterService.RecoverCluster:output_type -> omma.v1.RecoverClusterResponse
-	39, // [39:48] is the sub-list for method output_type
-	30, // [30:39] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	13, // 0: omma.v1.GetErasureResponse.nodes:type_name -> omma.v1.NodeErasure
+	0,  // 1: omma.v1.RecoverClusterResponse.state:type_name -> omma.v1.RecoveryState
+	28, // 2: omma.v1.RecoverClusterResponse.surviving_nodes:type_name -> omma.v1.RecoveryNode
+	28, // 3: omma.v1.RecoverClusterResponse.lost_nodes:type_name -> omma.v1.RecoveryNode
+	29, // 4: omma.v1.RecoverClusterResponse.groups:type_name -> omma.v1.GroupRecovery
+	1,  // 5: omma.v1.GroupRecovery.action:type_name -> omma.v1.RecoveryAction
+	33, // 6: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
+	32, // 7: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
+	2,  // 8: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
+	43, // 9: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
+	43, // 10: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
+	3,  // 11: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
+	4,  // 12: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
+	43, // 13: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
+	43, // 14: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
+	38, // 15: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
+	41, // 16: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
+	44, // 17: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
+	37, // 18: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
+	36, // 19: omma.v1.GetClusterStatusResponse.health:type_name -> omma.v1.ClusterHealth
+	6,  // 20: omma.v1.ClusterHealth.state:type_name -> omma.v1.HealthState
+	39, // 21: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
+	43, // 22: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
+	40, // 23: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
+	5,  // 24: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
+	39, // 25: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
+	44, // 26: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
+	42, // 27: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
+	8,  // 28: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
+	6,  // 29: omma.v1.GroupStatus.health:type_name -> omma.v1.HealthState
+	7,  // 30: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
+	34, // 31: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
+	14, // 32: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
+	16, // 33: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
+	18, // 34: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
+	20, // 35: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
+	22, // 36: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
+	30, // 37: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
+	24, // 38: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
+	26, // 39: omma.v1.ClusterService.RecoverCluster:input_type -> omma.v1.RecoverClusterRequest
+	9,  // 40: omma.v1.ClusterService.EraseDeletedData:input_type -> omma.v1.EraseDeletedDataRequest
+	11, // 41: omma.v1.ClusterService.GetErasure:input_type -> omma.v1.GetErasureRequest
+	35, // 42: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
+	15, // 43: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
+	17, // 44: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
+	19, // 45: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
+	21, // 46: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
+	23, // 47: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
+	31, // 48: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
+	25, // 49: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
+	27, // 50: omma.v1.ClusterService.RecoverCluster:output_type -> omma.v1.RecoverClusterResponse
+	10, // 51: omma.v1.ClusterService.EraseDeletedData:output_type -> omma.v1.EraseDeletedDataResponse
+	12, // 52: omma.v1.ClusterService.GetErasure:output_type -> omma.v1.GetErasureResponse
+	42, // [42:53] is the sub-list for method output_type
+	31, // [31:42] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_cluster_service_proto_init() }
@@ -2952,7 +3248,7 @@ func file_omma_v1_cluster_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_cluster_service_proto_rawDesc), len(file_omma_v1_cluster_service_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   29,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,8 @@ const (
 	ClusterService_ListMoves_FullMethodName        = "/omma.v1.ClusterService/ListMoves"
 	ClusterService_SetGroupCount_FullMethodName    = "/omma.v1.ClusterService/SetGroupCount"
 	ClusterService_RecoverCluster_FullMethodName   = "/omma.v1.ClusterService/RecoverCluster"
+	ClusterService_EraseDeletedData_FullMethodName = "/omma.v1.ClusterService/EraseDeletedData"
+	ClusterService_GetErasure_FullMethodName       = "/omma.v1.ClusterService/GetErasure"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -63,6 +65,11 @@ type ClusterServiceClient interface {
 	// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
 	// repeat the request, which also completes an interrupted recovery.
 	RecoverCluster(ctx context.Context, in *RecoverClusterRequest, opts ...grpc.CallOption) (*RecoverClusterResponse, error)
+	// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+	// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+	EraseDeletedData(ctx context.Context, in *EraseDeletedDataRequest, opts ...grpc.CallOption) (*EraseDeletedDataResponse, error)
+	// Returns which shard nodes have completed an erasure.
+	GetErasure(ctx context.Context, in *GetErasureRequest, opts ...grpc.CallOption) (*GetErasureResponse, error)
 }
 
 type clusterServiceClient struct {
@@ -163,6 +170,26 @@ func (c *clusterServiceClient) RecoverCluster(ctx context.Context, in *RecoverCl
 	return out, nil
 }
 
+func (c *clusterServiceClient) EraseDeletedData(ctx context.Context, in *EraseDeletedDataRequest, opts ...grpc.CallOption) (*EraseDeletedDataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EraseDeletedDataResponse)
+	err := c.cc.Invoke(ctx, ClusterService_EraseDeletedData_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) GetErasure(ctx context.Context, in *GetErasureRequest, opts ...grpc.CallOption) (*GetErasureResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetErasureResponse)
+	err := c.cc.Invoke(ctx, ClusterService_GetErasure_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -196,6 +223,11 @@ type ClusterServiceServer interface {
 	// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
 	// repeat the request, which also completes an interrupted recovery.
 	RecoverCluster(context.Context, *RecoverClusterRequest) (*RecoverClusterResponse, error)
+	// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+	// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+	EraseDeletedData(context.Context, *EraseDeletedDataRequest) (*EraseDeletedDataResponse, error)
+	// Returns which shard nodes have completed an erasure.
+	GetErasure(context.Context, *GetErasureRequest) (*GetErasureResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -232,6 +264,12 @@ func (UnimplementedClusterServiceServer) SetGroupCount(context.Context, *SetGrou
 }
 func (UnimplementedClusterServiceServer) RecoverCluster(context.Context, *RecoverClusterRequest) (*RecoverClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverCluster not implemented")
+}
+func (UnimplementedClusterServiceServer) EraseDeletedData(context.Context, *EraseDeletedDataRequest) (*EraseDeletedDataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EraseDeletedData not implemented")
+}
+func (UnimplementedClusterServiceServer) GetErasure(context.Context, *GetErasureRequest) (*GetErasureResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetErasure not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -416,6 +454,42 @@ func _ClusterService_RecoverCluster_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_EraseDeletedData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EraseDeletedDataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).EraseDeletedData(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_EraseDeletedData_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).EraseDeletedData(ctx, req.(*EraseDeletedDataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_GetErasure_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetErasureRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetErasure(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetErasure_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetErasure(ctx, req.(*GetErasureRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -458,6 +532,14 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RecoverCluster",
 			Handler:    _ClusterService_RecoverCluster_Handler,
+		},
+		{
+			MethodName: "EraseDeletedData",
+			Handler:    _ClusterService_EraseDeletedData_Handler,
+		},
+		{
+			MethodName: "GetErasure",
+			Handler:    _ClusterService_GetErasure_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -314,8 +314,14 @@ type Collection struct {
 	// How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
 	// cannot recreate the image: see NewImage.external_version. Absent: 7 days.
 	TombstoneRetention *durationpb.Duration `protobuf:"bytes,25,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+	// different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+	// namespace enables this setting. It cannot be disabled.
+	Namespaced bool `protobuf:"varint,30,opt,name=namespaced,proto3" json:"namespaced,omitempty"`
+	// The latest restore into this collection, if there was one.
+	Restore       *RestoreStatus `protobuf:"bytes,32,opt,name=restore,proto3" json:"restore,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Collection) Reset() {
@@ -523,6 +529,76 @@ func (x *Collection) GetTombstoneRetention() *durationpb.Duration {
 	return nil
 }
 
+func (x *Collection) GetNamespaced() bool {
+	if x != nil {
+		return x.Namespaced
+	}
+	return false
+}
+
+func (x *Collection) GetRestore() *RestoreStatus {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+// The restore of a backup into a collection.
+type RestoreStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See RestoreCollectionRequest.backup_id.
+	BackupId string `protobuf:"bytes,1,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	// Until the restore is finished, the collection may lack images. It can be read and deleted, but writes, jobs, changes
+	// of its fields and backups fail with RESTORE_UNFINISHED.
+	IsFinished    bool `protobuf:"varint,2,opt,name=is_finished,json=isFinished,proto3" json:"is_finished,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreStatus) Reset() {
+	*x = RestoreStatus{}
+	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreStatus) ProtoMessage() {}
+
+func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreStatus.ProtoReflect.Descriptor instead.
+func (*RestoreStatus) Descriptor() ([]byte, []int) {
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RestoreStatus) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *RestoreStatus) GetIsFinished() bool {
+	if x != nil {
+		return x.IsFinished
+	}
+	return false
+}
+
 // Declares the type of an attribute.
 type AttributeDeclaration struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -534,7 +610,7 @@ type AttributeDeclaration struct {
 
 func (x *AttributeDeclaration) Reset() {
 	*x = AttributeDeclaration{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +622,7 @@ func (x *AttributeDeclaration) String() string {
 func (*AttributeDeclaration) ProtoMessage() {}
 
 func (x *AttributeDeclaration) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[1]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +635,7 @@ func (x *AttributeDeclaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributeDeclaration.ProtoReflect.Descriptor instead.
 func (*AttributeDeclaration) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AttributeDeclaration) GetAttribute() string {
@@ -617,13 +693,15 @@ type CreateCollectionRequest struct {
 	AttributeTypes []*AttributeDeclaration `protobuf:"bytes,16,rep,name=attribute_types,json=attributeTypes,proto3" json:"attribute_types,omitempty"`
 	// See Collection.tombstone_retention.
 	TombstoneRetention *durationpb.Duration `protobuf:"bytes,17,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// See Collection.namespaced.
+	Namespaced    bool `protobuf:"varint,18,opt,name=namespaced,proto3" json:"namespaced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateCollectionRequest) Reset() {
 	*x = CreateCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +713,7 @@ func (x *CreateCollectionRequest) String() string {
 func (*CreateCollectionRequest) ProtoMessage() {}
 
 func (x *CreateCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[2]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +726,7 @@ func (x *CreateCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCollectionRequest.ProtoReflect.Descriptor instead.
 func (*CreateCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateCollectionRequest) GetCollection() string {
@@ -770,6 +848,13 @@ func (x *CreateCollectionRequest) GetTombstoneRetention() *durationpb.Duration {
 	return nil
 }
 
+func (x *CreateCollectionRequest) GetNamespaced() bool {
+	if x != nil {
+		return x.Namespaced
+	}
+	return false
+}
+
 type CreateCollectionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -779,7 +864,7 @@ type CreateCollectionResponse struct {
 
 func (x *CreateCollectionResponse) Reset() {
 	*x = CreateCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +876,7 @@ func (x *CreateCollectionResponse) String() string {
 func (*CreateCollectionResponse) ProtoMessage() {}
 
 func (x *CreateCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[3]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +889,7 @@ func (x *CreateCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCollectionResponse.ProtoReflect.Descriptor instead.
 func (*CreateCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateCollectionResponse) GetCollection() *Collection {
@@ -823,7 +908,7 @@ type GetCollectionRequest struct {
 
 func (x *GetCollectionRequest) Reset() {
 	*x = GetCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +920,7 @@ func (x *GetCollectionRequest) String() string {
 func (*GetCollectionRequest) ProtoMessage() {}
 
 func (x *GetCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[4]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +933,7 @@ func (x *GetCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionRequest.ProtoReflect.Descriptor instead.
 func (*GetCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetCollectionRequest) GetCollection() string {
@@ -867,7 +952,7 @@ type GetCollectionResponse struct {
 
 func (x *GetCollectionResponse) Reset() {
 	*x = GetCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +964,7 @@ func (x *GetCollectionResponse) String() string {
 func (*GetCollectionResponse) ProtoMessage() {}
 
 func (x *GetCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[5]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +977,7 @@ func (x *GetCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCollectionResponse.ProtoReflect.Descriptor instead.
 func (*GetCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetCollectionResponse) GetCollection() *Collection {
@@ -913,7 +998,7 @@ type ListCollectionsRequest struct {
 
 func (x *ListCollectionsRequest) Reset() {
 	*x = ListCollectionsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1010,7 @@ func (x *ListCollectionsRequest) String() string {
 func (*ListCollectionsRequest) ProtoMessage() {}
 
 func (x *ListCollectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[6]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1023,7 @@ func (x *ListCollectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCollectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListCollectionsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListCollectionsRequest) GetPageSize() int32 {
@@ -966,7 +1051,7 @@ type ListCollectionsResponse struct {
 
 func (x *ListCollectionsResponse) Reset() {
 	*x = ListCollectionsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1063,7 @@ func (x *ListCollectionsResponse) String() string {
 func (*ListCollectionsResponse) ProtoMessage() {}
 
 func (x *ListCollectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[7]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1076,7 @@ func (x *ListCollectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCollectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListCollectionsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListCollectionsResponse) GetCollections() []*Collection {
@@ -1021,7 +1106,7 @@ type DeleteCollectionRequest struct {
 
 func (x *DeleteCollectionRequest) Reset() {
 	*x = DeleteCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1118,7 @@ func (x *DeleteCollectionRequest) String() string {
 func (*DeleteCollectionRequest) ProtoMessage() {}
 
 func (x *DeleteCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[8]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1131,7 @@ func (x *DeleteCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollectionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteCollectionRequest) GetCollection() string {
@@ -1082,7 +1167,7 @@ type DeleteCollectionResponse struct {
 
 func (x *DeleteCollectionResponse) Reset() {
 	*x = DeleteCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +1179,7 @@ func (x *DeleteCollectionResponse) String() string {
 func (*DeleteCollectionResponse) ProtoMessage() {}
 
 func (x *DeleteCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[9]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +1192,7 @@ func (x *DeleteCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCollectionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteCollectionResponse) GetUid() uint64 {
@@ -1146,7 +1231,7 @@ type DeletedCollection struct {
 
 func (x *DeletedCollection) Reset() {
 	*x = DeletedCollection{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1243,7 @@ func (x *DeletedCollection) String() string {
 func (*DeletedCollection) ProtoMessage() {}
 
 func (x *DeletedCollection) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[10]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1256,7 @@ func (x *DeletedCollection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedCollection.ProtoReflect.Descriptor instead.
 func (*DeletedCollection) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeletedCollection) GetName() string {
@@ -1231,7 +1316,7 @@ type ListDeletedCollectionsRequest struct {
 
 func (x *ListDeletedCollectionsRequest) Reset() {
 	*x = ListDeletedCollectionsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1328,7 @@ func (x *ListDeletedCollectionsRequest) String() string {
 func (*ListDeletedCollectionsRequest) ProtoMessage() {}
 
 func (x *ListDeletedCollectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[11]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1341,7 @@ func (x *ListDeletedCollectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeletedCollectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeletedCollectionsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
 }
 
 type ListDeletedCollectionsResponse struct {
@@ -1268,7 +1353,7 @@ type ListDeletedCollectionsResponse struct {
 
 func (x *ListDeletedCollectionsResponse) Reset() {
 	*x = ListDeletedCollectionsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1365,7 @@ func (x *ListDeletedCollectionsResponse) String() string {
 func (*ListDeletedCollectionsResponse) ProtoMessage() {}
 
 func (x *ListDeletedCollectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[12]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1378,7 @@ func (x *ListDeletedCollectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeletedCollectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeletedCollectionsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListDeletedCollectionsResponse) GetCollections() []*DeletedCollection {
@@ -1319,7 +1404,7 @@ type UndeleteCollectionRequest struct {
 
 func (x *UndeleteCollectionRequest) Reset() {
 	*x = UndeleteCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1416,7 @@ func (x *UndeleteCollectionRequest) String() string {
 func (*UndeleteCollectionRequest) ProtoMessage() {}
 
 func (x *UndeleteCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[13]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1429,7 @@ func (x *UndeleteCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteCollectionRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UndeleteCollectionRequest) GetCollection() string {
@@ -1384,7 +1469,7 @@ type UndeleteCollectionResponse struct {
 
 func (x *UndeleteCollectionResponse) Reset() {
 	*x = UndeleteCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1481,7 @@ func (x *UndeleteCollectionResponse) String() string {
 func (*UndeleteCollectionResponse) ProtoMessage() {}
 
 func (x *UndeleteCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[14]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1494,7 @@ func (x *UndeleteCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteCollectionResponse.ProtoReflect.Descriptor instead.
 func (*UndeleteCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UndeleteCollectionResponse) GetCollection() *Collection {
@@ -1433,7 +1518,7 @@ type PurgeCollectionRequest struct {
 
 func (x *PurgeCollectionRequest) Reset() {
 	*x = PurgeCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1530,7 @@ func (x *PurgeCollectionRequest) String() string {
 func (*PurgeCollectionRequest) ProtoMessage() {}
 
 func (x *PurgeCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[15]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1543,7 @@ func (x *PurgeCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeCollectionRequest.ProtoReflect.Descriptor instead.
 func (*PurgeCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PurgeCollectionRequest) GetCollection() string {
@@ -1490,7 +1575,7 @@ type PurgeCollectionResponse struct {
 
 func (x *PurgeCollectionResponse) Reset() {
 	*x = PurgeCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1587,7 @@ func (x *PurgeCollectionResponse) String() string {
 func (*PurgeCollectionResponse) ProtoMessage() {}
 
 func (x *PurgeCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[16]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1600,7 @@ func (x *PurgeCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeCollectionResponse.ProtoReflect.Descriptor instead.
 func (*PurgeCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
 }
 
 type UpdateCollectionRequest struct {
@@ -1554,13 +1639,15 @@ type UpdateCollectionRequest struct {
 	ClearAttributeTypes bool `protobuf:"varint,15,opt,name=clear_attribute_types,json=clearAttributeTypes,proto3" json:"clear_attribute_types,omitempty"`
 	// See Collection.tombstone_retention. It also applies to existing tombstones. Absent: unchanged.
 	TombstoneRetention *durationpb.Duration `protobuf:"bytes,16,opt,name=tombstone_retention,json=tombstoneRetention,proto3" json:"tombstone_retention,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Permanently enables Collection.namespaced. If the collection has groups of duplicates, a job forms them again.
+	Namespaced    bool `protobuf:"varint,17,opt,name=namespaced,proto3" json:"namespaced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateCollectionRequest) Reset() {
 	*x = UpdateCollectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1659,7 @@ func (x *UpdateCollectionRequest) String() string {
 func (*UpdateCollectionRequest) ProtoMessage() {}
 
 func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[17]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1672,7 @@ func (x *UpdateCollectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateCollectionRequest) GetCollection() string {
@@ -1700,6 +1787,13 @@ func (x *UpdateCollectionRequest) GetTombstoneRetention() *durationpb.Duration {
 	return nil
 }
 
+func (x *UpdateCollectionRequest) GetNamespaced() bool {
+	if x != nil {
+		return x.Namespaced
+	}
+	return false
+}
+
 type UpdateCollectionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Collection    *Collection            `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -1709,7 +1803,7 @@ type UpdateCollectionResponse struct {
 
 func (x *UpdateCollectionResponse) Reset() {
 	*x = UpdateCollectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1815,7 @@ func (x *UpdateCollectionResponse) String() string {
 func (*UpdateCollectionResponse) ProtoMessage() {}
 
 func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[18]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1828,7 @@ func (x *UpdateCollectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateCollectionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateCollectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UpdateCollectionResponse) GetCollection() *Collection {
@@ -1757,7 +1851,7 @@ type AddFieldRequest struct {
 
 func (x *AddFieldRequest) Reset() {
 	*x = AddFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1863,7 @@ func (x *AddFieldRequest) String() string {
 func (*AddFieldRequest) ProtoMessage() {}
 
 func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[19]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1876,7 @@ func (x *AddFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldRequest.ProtoReflect.Descriptor instead.
 func (*AddFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AddFieldRequest) GetCollection() string {
@@ -1817,7 +1911,7 @@ type AddFieldResponse struct {
 
 func (x *AddFieldResponse) Reset() {
 	*x = AddFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1923,7 @@ func (x *AddFieldResponse) String() string {
 func (*AddFieldResponse) ProtoMessage() {}
 
 func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[20]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1936,7 @@ func (x *AddFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddFieldResponse.ProtoReflect.Descriptor instead.
 func (*AddFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AddFieldResponse) GetCollection() *Collection {
@@ -1873,7 +1967,7 @@ type DropFieldRequest struct {
 
 func (x *DropFieldRequest) Reset() {
 	*x = DropFieldRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1979,7 @@ func (x *DropFieldRequest) String() string {
 func (*DropFieldRequest) ProtoMessage() {}
 
 func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[21]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1992,7 @@ func (x *DropFieldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldRequest.ProtoReflect.Descriptor instead.
 func (*DropFieldRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DropFieldRequest) GetCollection() string {
@@ -1931,7 +2025,7 @@ type DropFieldResponse struct {
 
 func (x *DropFieldResponse) Reset() {
 	*x = DropFieldResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2037,7 @@ func (x *DropFieldResponse) String() string {
 func (*DropFieldResponse) ProtoMessage() {}
 
 func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[22]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2050,7 @@ func (x *DropFieldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropFieldResponse.ProtoReflect.Descriptor instead.
 func (*DropFieldResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DropFieldResponse) GetCollection() *Collection {
@@ -1992,7 +2086,7 @@ type LearnProjectionRequest struct {
 
 func (x *LearnProjectionRequest) Reset() {
 	*x = LearnProjectionRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2098,7 @@ func (x *LearnProjectionRequest) String() string {
 func (*LearnProjectionRequest) ProtoMessage() {}
 
 func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[23]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2111,7 @@ func (x *LearnProjectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionRequest.ProtoReflect.Descriptor instead.
 func (*LearnProjectionRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LearnProjectionRequest) GetCollection() string {
@@ -2103,7 +2197,7 @@ type LearnProjectionResponse struct {
 
 func (x *LearnProjectionResponse) Reset() {
 	*x = LearnProjectionResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2209,7 @@ func (x *LearnProjectionResponse) String() string {
 func (*LearnProjectionResponse) ProtoMessage() {}
 
 func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[24]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2222,7 @@ func (x *LearnProjectionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnProjectionResponse.ProtoReflect.Descriptor instead.
 func (*LearnProjectionResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LearnProjectionResponse) GetEvaluations() []*Evaluation {
@@ -2215,7 +2309,7 @@ type Evaluation struct {
 
 func (x *Evaluation) Reset() {
 	*x = Evaluation{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2227,7 +2321,7 @@ func (x *Evaluation) String() string {
 func (*Evaluation) ProtoMessage() {}
 
 func (x *Evaluation) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[25]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2240,7 +2334,7 @@ func (x *Evaluation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evaluation.ProtoReflect.Descriptor instead.
 func (*Evaluation) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Evaluation) GetMethod() LearningMethod {
@@ -2276,7 +2370,7 @@ type Quality struct {
 
 func (x *Quality) Reset() {
 	*x = Quality{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2382,7 @@ func (x *Quality) String() string {
 func (*Quality) ProtoMessage() {}
 
 func (x *Quality) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[26]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2395,7 @@ func (x *Quality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quality.ProtoReflect.Descriptor instead.
 func (*Quality) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Quality) GetPrecisionAt_1() float32 {
@@ -2329,7 +2423,7 @@ type GetFieldWeightsRequest struct {
 
 func (x *GetFieldWeightsRequest) Reset() {
 	*x = GetFieldWeightsRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2435,7 @@ func (x *GetFieldWeightsRequest) String() string {
 func (*GetFieldWeightsRequest) ProtoMessage() {}
 
 func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[27]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2448,7 @@ func (x *GetFieldWeightsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsRequest.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{27}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetFieldWeightsRequest) GetCollection() string {
@@ -2380,7 +2474,7 @@ type GetFieldWeightsResponse struct {
 
 func (x *GetFieldWeightsResponse) Reset() {
 	*x = GetFieldWeightsResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2486,7 @@ func (x *GetFieldWeightsResponse) String() string {
 func (*GetFieldWeightsResponse) ProtoMessage() {}
 
 func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[28]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2499,7 @@ func (x *GetFieldWeightsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFieldWeightsResponse.ProtoReflect.Descriptor instead.
 func (*GetFieldWeightsResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{28}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetFieldWeightsResponse) GetWeights() *Weights {
@@ -2428,7 +2522,7 @@ type Alias struct {
 
 func (x *Alias) Reset() {
 	*x = Alias{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2534,7 @@ func (x *Alias) String() string {
 func (*Alias) ProtoMessage() {}
 
 func (x *Alias) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[29]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2547,7 @@ func (x *Alias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alias.ProtoReflect.Descriptor instead.
 func (*Alias) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{29}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Alias) GetName() string {
@@ -2483,7 +2577,7 @@ type SetAliasRequest struct {
 
 func (x *SetAliasRequest) Reset() {
 	*x = SetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2589,7 @@ func (x *SetAliasRequest) String() string {
 func (*SetAliasRequest) ProtoMessage() {}
 
 func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[30]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2602,7 @@ func (x *SetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasRequest.ProtoReflect.Descriptor instead.
 func (*SetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{30}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetAliasRequest) GetAlias() string {
@@ -2543,7 +2637,7 @@ type SetAliasResponse struct {
 
 func (x *SetAliasResponse) Reset() {
 	*x = SetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2649,7 @@ func (x *SetAliasResponse) String() string {
 func (*SetAliasResponse) ProtoMessage() {}
 
 func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[31]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2662,7 @@ func (x *SetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAliasResponse.ProtoReflect.Descriptor instead.
 func (*SetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{31}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetAliasResponse) GetAlias() *Alias {
@@ -2594,7 +2688,7 @@ type GetAliasRequest struct {
 
 func (x *GetAliasRequest) Reset() {
 	*x = GetAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2700,7 @@ func (x *GetAliasRequest) String() string {
 func (*GetAliasRequest) ProtoMessage() {}
 
 func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[32]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2713,7 @@ func (x *GetAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasRequest.ProtoReflect.Descriptor instead.
 func (*GetAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{32}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetAliasRequest) GetAlias() string {
@@ -2638,7 +2732,7 @@ type GetAliasResponse struct {
 
 func (x *GetAliasResponse) Reset() {
 	*x = GetAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2744,7 @@ func (x *GetAliasResponse) String() string {
 func (*GetAliasResponse) ProtoMessage() {}
 
 func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[33]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2757,7 @@ func (x *GetAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAliasResponse.ProtoReflect.Descriptor instead.
 func (*GetAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{33}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetAliasResponse) GetAlias() *Alias {
@@ -2681,7 +2775,7 @@ type ListAliasesRequest struct {
 
 func (x *ListAliasesRequest) Reset() {
 	*x = ListAliasesRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2787,7 @@ func (x *ListAliasesRequest) String() string {
 func (*ListAliasesRequest) ProtoMessage() {}
 
 func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[34]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2800,7 @@ func (x *ListAliasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesRequest.ProtoReflect.Descriptor instead.
 func (*ListAliasesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{34}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{35}
 }
 
 type ListAliasesResponse struct {
@@ -2719,7 +2813,7 @@ type ListAliasesResponse struct {
 
 func (x *ListAliasesResponse) Reset() {
 	*x = ListAliasesResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2825,7 @@ func (x *ListAliasesResponse) String() string {
 func (*ListAliasesResponse) ProtoMessage() {}
 
 func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[35]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2838,7 @@ func (x *ListAliasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAliasesResponse.ProtoReflect.Descriptor instead.
 func (*ListAliasesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{35}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListAliasesResponse) GetAliases() []*Alias {
@@ -2765,7 +2859,7 @@ type DeleteAliasRequest struct {
 
 func (x *DeleteAliasRequest) Reset() {
 	*x = DeleteAliasRequest{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2871,7 @@ func (x *DeleteAliasRequest) String() string {
 func (*DeleteAliasRequest) ProtoMessage() {}
 
 func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[36]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2884,7 @@ func (x *DeleteAliasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasRequest.ProtoReflect.Descriptor instead.
 func (*DeleteAliasRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{36}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteAliasRequest) GetAlias() string {
@@ -2815,7 +2909,7 @@ type DeleteAliasResponse struct {
 
 func (x *DeleteAliasResponse) Reset() {
 	*x = DeleteAliasResponse{}
-	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2921,7 @@ func (x *DeleteAliasResponse) String() string {
 func (*DeleteAliasResponse) ProtoMessage() {}
 
 func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_collection_service_proto_msgTypes[37]
+	mi := &file_omma_v1_collection_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,14 +2934,14 @@ func (x *DeleteAliasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAliasResponse.ProtoReflect.Descriptor instead.
 func (*DeleteAliasResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{37}
+	return file_omma_v1_collection_service_proto_rawDescGZIP(), []int{38}
 }
 
 var File_omma_v1_collection_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\n" +
-	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xa1\t\n" +
+	" omma/v1/collection_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13omma/v1/field.proto\"\xf3\t\n" +
 	"\n" +
 	"Collection\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2877,17 +2971,25 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\tlanguages\x18\x16 \x03(\tR\tlanguages\x12\x1a\n" +
 	"\bsynonyms\x18\x17 \x03(\tR\bsynonyms\x12F\n" +
 	"\x0fattribute_types\x18\x18 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x12J\n" +
-	"\x13tombstone_retention\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x1a:\n" +
+	"\x13tombstone_retention\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x12\x1e\n" +
+	"\n" +
+	"namespaced\x18\x1e \x01(\bR\n" +
+	"namespaced\x120\n" +
+	"\arestore\x18  \x01(\v2\x16.omma.v1.RestoreStatusR\arestore\x1a:\n" +
 	"\fRecallsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\x0e\n" +
 	"\f_image_countB\x12\n" +
 	"\x10_thumbnail_bytesB\x0f\n" +
 	"\r_memory_bytesB\x10\n" +
-	"\x0e_target_recall\"`\n" +
+	"\x0e_target_recall\"M\n" +
+	"\rRestoreStatus\x12\x1b\n" +
+	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12\x1f\n" +
+	"\vis_finished\x18\x02 \x01(\bR\n" +
+	"isFinished\"`\n" +
 	"\x14AttributeDeclaration\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12*\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x16.omma.v1.AttributeTypeR\x04type\"\xfb\x05\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x16.omma.v1.AttributeTypeR\x04type\"\x9b\x06\n" +
 	"\x17CreateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2909,7 +3011,10 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\tlanguages\x18\x0e \x03(\tR\tlanguages\x12\x1a\n" +
 	"\bsynonyms\x18\x0f \x03(\tR\bsynonyms\x12F\n" +
 	"\x0fattribute_types\x18\x10 \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x12J\n" +
-	"\x13tombstone_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetentionB\x10\n" +
+	"\x13tombstone_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x12\x1e\n" +
+	"\n" +
+	"namespaced\x18\x12 \x01(\bR\n" +
+	"namespacedB\x10\n" +
 	"\x0e_target_recall\"O\n" +
 	"\x18CreateCollectionResponse\x123\n" +
 	"\n" +
@@ -2976,7 +3081,7 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x03uid\x18\x02 \x01(\x04R\x03uid\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\"\x19\n" +
-	"\x17PurgeCollectionResponse\"\x8e\x06\n" +
+	"\x17PurgeCollectionResponse\"\xae\x06\n" +
 	"\x17UpdateCollectionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2997,7 +3102,10 @@ const file_omma_v1_collection_service_proto_rawDesc = "" +
 	"\x0eclear_synonyms\x18\r \x01(\bR\rclearSynonyms\x12F\n" +
 	"\x0fattribute_types\x18\x0e \x03(\v2\x1d.omma.v1.AttributeDeclarationR\x0eattributeTypes\x122\n" +
 	"\x15clear_attribute_types\x18\x0f \x01(\bR\x13clearAttributeTypes\x12J\n" +
-	"\x13tombstone_retention\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetentionB\x13\n" +
+	"\x13tombstone_retention\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x12tombstoneRetention\x12\x1e\n" +
+	"\n" +
+	"namespaced\x18\x11 \x01(\bR\n" +
+	"namespacedB\x13\n" +
 	"\x11_expiry_attributeB\f\n" +
 	"\n" +
 	"_image_urlB\x10\n" +
@@ -3157,135 +3265,137 @@ func file_omma_v1_collection_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_collection_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_omma_v1_collection_service_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_omma_v1_collection_service_proto_goTypes = []any{
 	(AttributeType)(0),                     // 0: omma.v1.AttributeType
 	(IndexType)(0),                         // 1: omma.v1.IndexType
 	(Quantization)(0),                      // 2: omma.v1.Quantization
 	(LearningMethod)(0),                    // 3: omma.v1.LearningMethod
 	(*Collection)(nil),                     // 4: omma.v1.Collection
-	(*AttributeDeclaration)(nil),           // 5: omma.v1.AttributeDeclaration
-	(*CreateCollectionRequest)(nil),        // 6: omma.v1.CreateCollectionRequest
-	(*CreateCollectionResponse)(nil),       // 7: omma.v1.CreateCollectionResponse
-	(*GetCollectionRequest)(nil),           // 8: omma.v1.GetCollectionRequest
-	(*GetCollectionResponse)(nil),          // 9: omma.v1.GetCollectionResponse
-	(*ListCollectionsRequest)(nil),         // 10: omma.v1.ListCollectionsRequest
-	(*ListCollectionsResponse)(nil),        // 11: omma.v1.ListCollectionsResponse
-	(*DeleteCollectionRequest)(nil),        // 12: omma.v1.DeleteCollectionRequest
-	(*DeleteCollectionResponse)(nil),       // 13: omma.v1.DeleteCollectionResponse
-	(*DeletedCollection)(nil),              // 14: omma.v1.DeletedCollection
-	(*ListDeletedCollectionsRequest)(nil),  // 15: omma.v1.ListDeletedCollectionsRequest
-	(*ListDeletedCollectionsResponse)(nil), // 16: omma.v1.ListDeletedCollectionsResponse
-	(*UndeleteCollectionRequest)(nil),      // 17: omma.v1.UndeleteCollectionRequest
-	(*UndeleteCollectionResponse)(nil),     // 18: omma.v1.UndeleteCollectionResponse
-	(*PurgeCollectionRequest)(nil),         // 19: omma.v1.PurgeCollectionRequest
-	(*PurgeCollectionResponse)(nil),        // 20: omma.v1.PurgeCollectionResponse
-	(*UpdateCollectionRequest)(nil),        // 21: omma.v1.UpdateCollectionRequest
-	(*UpdateCollectionResponse)(nil),       // 22: omma.v1.UpdateCollectionResponse
-	(*AddFieldRequest)(nil),                // 23: omma.v1.AddFieldRequest
-	(*AddFieldResponse)(nil),               // 24: omma.v1.AddFieldResponse
-	(*DropFieldRequest)(nil),               // 25: omma.v1.DropFieldRequest
-	(*DropFieldResponse)(nil),              // 26: omma.v1.DropFieldResponse
-	(*LearnProjectionRequest)(nil),         // 27: omma.v1.LearnProjectionRequest
-	(*LearnProjectionResponse)(nil),        // 28: omma.v1.LearnProjectionResponse
-	(*Evaluation)(nil),                     // 29: omma.v1.Evaluation
-	(*Quality)(nil),                        // 30: omma.v1.Quality
-	(*GetFieldWeightsRequest)(nil),         // 31: omma.v1.GetFieldWeightsRequest
-	(*GetFieldWeightsResponse)(nil),        // 32: omma.v1.GetFieldWeightsResponse
-	(*Alias)(nil),                          // 33: omma.v1.Alias
-	(*SetAliasRequest)(nil),                // 34: omma.v1.SetAliasRequest
-	(*SetAliasResponse)(nil),               // 35: omma.v1.SetAliasResponse
-	(*GetAliasRequest)(nil),                // 36: omma.v1.GetAliasRequest
-	(*GetAliasResponse)(nil),               // 37: omma.v1.GetAliasResponse
-	(*ListAliasesRequest)(nil),             // 38: omma.v1.ListAliasesRequest
-	(*ListAliasesResponse)(nil),            // 39: omma.v1.ListAliasesResponse
-	(*DeleteAliasRequest)(nil),             // 40: omma.v1.DeleteAliasRequest
-	(*DeleteAliasResponse)(nil),            // 41: omma.v1.DeleteAliasResponse
-	nil,                                    // 42: omma.v1.Collection.RecallsEntry
-	nil,                                    // 43: omma.v1.LearnProjectionRequest.LabelsEntry
-	(*VectorSpace)(nil),                    // 44: omma.v1.VectorSpace
-	(*timestamppb.Timestamp)(nil),          // 45: google.protobuf.Timestamp
-	(*Field)(nil),                          // 46: omma.v1.Field
-	(*durationpb.Duration)(nil),            // 47: google.protobuf.Duration
-	(*Weights)(nil),                        // 48: omma.v1.Weights
+	(*RestoreStatus)(nil),                  // 5: omma.v1.RestoreStatus
+	(*AttributeDeclaration)(nil),           // 6: omma.v1.AttributeDeclaration
+	(*CreateCollectionRequest)(nil),        // 7: omma.v1.CreateCollectionRequest
+	(*CreateCollectionResponse)(nil),       // 8: omma.v1.CreateCollectionResponse
+	(*GetCollectionRequest)(nil),           // 9: omma.v1.GetCollectionRequest
+	(*GetCollectionResponse)(nil),          // 10: omma.v1.GetCollectionResponse
+	(*ListCollectionsRequest)(nil),         // 11: omma.v1.ListCollectionsRequest
+	(*ListCollectionsResponse)(nil),        // 12: omma.v1.ListCollectionsResponse
+	(*DeleteCollectionRequest)(nil),        // 13: omma.v1.DeleteCollectionRequest
+	(*DeleteCollectionResponse)(nil),       // 14: omma.v1.DeleteCollectionResponse
+	(*DeletedCollection)(nil),              // 15: omma.v1.DeletedCollection
+	(*ListDeletedCollectionsRequest)(nil),  // 16: omma.v1.ListDeletedCollectionsRequest
+	(*ListDeletedCollectionsResponse)(nil), // 17: omma.v1.ListDeletedCollectionsResponse
+	(*UndeleteCollectionRequest)(nil),      // 18: omma.v1.UndeleteCollectionRequest
+	(*UndeleteCollectionResponse)(nil),     // 19: omma.v1.UndeleteCollectionResponse
+	(*PurgeCollectionRequest)(nil),         // 20: omma.v1.PurgeCollectionRequest
+	(*PurgeCollectionResponse)(nil),        // 21: omma.v1.PurgeCollectionResponse
+	(*UpdateCollectionRequest)(nil),        // 22: omma.v1.UpdateCollectionRequest
+	(*UpdateCollectionResponse)(nil),       // 23: omma.v1.UpdateCollectionResponse
+	(*AddFieldRequest)(nil),                // 24: omma.v1.AddFieldRequest
+	(*AddFieldResponse)(nil),               // 25: omma.v1.AddFieldResponse
+	(*DropFieldRequest)(nil),               // 26: omma.v1.DropFieldRequest
+	(*DropFieldResponse)(nil),              // 27: omma.v1.DropFieldResponse
+	(*LearnProjectionRequest)(nil),         // 28: omma.v1.LearnProjectionRequest
+	(*LearnProjectionResponse)(nil),        // 29: omma.v1.LearnProjectionResponse
+	(*Evaluation)(nil),                     // 30: omma.v1.Evaluation
+	(*Quality)(nil),                        // 31: omma.v1.Quality
+	(*GetFieldWeightsRequest)(nil),         // 32: omma.v1.GetFieldWeightsRequest
+	(*GetFieldWeightsResponse)(nil),        // 33: omma.v1.GetFieldWeightsResponse
+	(*Alias)(nil),                          // 34: omma.v1.Alias
+	(*SetAliasRequest)(nil),                // 35: omma.v1.SetAliasRequest
+	(*SetAliasResponse)(nil),               // 36: omma.v1.SetAliasResponse
+	(*GetAliasRequest)(nil),                // 37: omma.v1.GetAliasRequest
+	(*GetAliasResponse)(nil),               // 38: omma.v1.GetAliasResponse
+	(*ListAliasesRequest)(nil),             // 39: omma.v1.ListAliasesRequest
+	(*ListAliasesResponse)(nil),            // 40: omma.v1.ListAliasesResponse
+	(*DeleteAliasRequest)(nil),             // 41: omma.v1.DeleteAliasRequest
+	(*DeleteAliasResponse)(nil),            // 42: omma.v1.DeleteAliasResponse
+	nil,                                    // 43: omma.v1.Collection.RecallsEntry
+	nil,                                    // 44: omma.v1.LearnProjectionRequest.LabelsEntry
+	(*VectorSpace)(nil),                    // 45: omma.v1.VectorSpace
+	(*timestamppb.Timestamp)(nil),          // 46: google.protobuf.Timestamp
+	(*Field)(nil),                          // 47: omma.v1.Field
+	(*durationpb.Duration)(nil),            // 48: google.protobuf.Duration
+	(*Weights)(nil),                        // 49: omma.v1.Weights
 }
 var file_omma_v1_collection_service_proto_depIdxs = []int32{
-	44, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
-	45, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
+	45, // 0: omma.v1.Collection.vector_space:type_name -> omma.v1.VectorSpace
+	46, // 1: omma.v1.Collection.create_time:type_name -> google.protobuf.Timestamp
 	2,  // 2: omma.v1.Collection.quantization:type_name -> omma.v1.Quantization
-	46, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
-	42, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
+	47, // 3: omma.v1.Collection.fields:type_name -> omma.v1.Field
+	43, // 4: omma.v1.Collection.recalls:type_name -> omma.v1.Collection.RecallsEntry
 	1,  // 5: omma.v1.Collection.index:type_name -> omma.v1.IndexType
-	5,  // 6: omma.v1.Collection.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	47, // 7: omma.v1.Collection.tombstone_retention:type_name -> google.protobuf.Duration
-	0,  // 8: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
-	44, // 9: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
-	2,  // 10: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
-	46, // 11: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
-	1,  // 12: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
-	5,  // 13: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	47, // 14: omma.v1.CreateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
-	4,  // 15: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
-	4,  // 16: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
-	4,  // 17: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
-	45, // 18: omma.v1.DeleteCollectionResponse.purge_time:type_name -> google.protobuf.Timestamp
-	45, // 19: omma.v1.DeletedCollection.delete_time:type_name -> google.protobuf.Timestamp
-	45, // 20: omma.v1.DeletedCollection.purge_time:type_name -> google.protobuf.Timestamp
-	14, // 21: omma.v1.ListDeletedCollectionsResponse.collections:type_name -> omma.v1.DeletedCollection
-	4,  // 22: omma.v1.UndeleteCollectionResponse.collection:type_name -> omma.v1.Collection
-	5,  // 23: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
-	47, // 24: omma.v1.UpdateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
-	4,  // 25: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
-	46, // 26: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
-	4,  // 27: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
-	4,  // 28: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
-	43, // 29: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
-	29, // 30: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
-	3,  // 31: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
-	3,  // 32: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
-	30, // 33: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
-	30, // 34: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
-	48, // 35: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
-	33, // 36: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
-	33, // 37: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
-	33, // 38: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
-	6,  // 39: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
-	8,  // 40: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
-	10, // 41: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
-	12, // 42: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
-	15, // 43: omma.v1.CollectionService.ListDeletedCollections:input_type -> omma.v1.ListDeletedCollectionsRequest
-	17, // 44: omma.v1.CollectionService.UndeleteCollection:input_type -> omma.v1.UndeleteCollectionRequest
-	19, // 45: omma.v1.CollectionService.PurgeCollection:input_type -> omma.v1.PurgeCollectionRequest
-	21, // 46: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
-	23, // 47: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
-	25, // 48: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
-	27, // 49: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
-	31, // 50: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
-	34, // 51: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
-	36, // 52: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
-	38, // 53: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
-	40, // 54: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
-	7,  // 55: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
-	9,  // 56: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
-	11, // 57: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
-	13, // 58: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
-	16, // 59: omma.v1.CollectionService.ListDeletedCollections:output_type -> omma.v1.ListDeletedCollectionsResponse
-	18, // 60: omma.v1.CollectionService.UndeleteCollection:output_type -> omma.v1.UndeleteCollectionResponse
-	20, // 61: omma.v1.CollectionService.PurgeCollection:output_type -> omma.v1.PurgeCollectionResponse
-	22, // 62: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
-	24, // 63: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
-	26, // 64: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
-	28, // 65: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
-	32, // 66: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
-	35, // 67: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
-	37, // 68: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
-	39, // 69: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
-	41, // 70: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
-	55, // [55:71] is the sub-list for method output_type
-	39, // [39:55] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	6,  // 6: omma.v1.Collection.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	48, // 7: omma.v1.Collection.tombstone_retention:type_name -> google.protobuf.Duration
+	5,  // 8: omma.v1.Collection.restore:type_name -> omma.v1.RestoreStatus
+	0,  // 9: omma.v1.AttributeDeclaration.type:type_name -> omma.v1.AttributeType
+	45, // 10: omma.v1.CreateCollectionRequest.vector_space:type_name -> omma.v1.VectorSpace
+	2,  // 11: omma.v1.CreateCollectionRequest.quantization:type_name -> omma.v1.Quantization
+	47, // 12: omma.v1.CreateCollectionRequest.fields:type_name -> omma.v1.Field
+	1,  // 13: omma.v1.CreateCollectionRequest.index:type_name -> omma.v1.IndexType
+	6,  // 14: omma.v1.CreateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	48, // 15: omma.v1.CreateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	4,  // 16: omma.v1.CreateCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 17: omma.v1.GetCollectionResponse.collection:type_name -> omma.v1.Collection
+	4,  // 18: omma.v1.ListCollectionsResponse.collections:type_name -> omma.v1.Collection
+	46, // 19: omma.v1.DeleteCollectionResponse.purge_time:type_name -> google.protobuf.Timestamp
+	46, // 20: omma.v1.DeletedCollection.delete_time:type_name -> google.protobuf.Timestamp
+	46, // 21: omma.v1.DeletedCollection.purge_time:type_name -> google.protobuf.Timestamp
+	15, // 22: omma.v1.ListDeletedCollectionsResponse.collections:type_name -> omma.v1.DeletedCollection
+	4,  // 23: omma.v1.UndeleteCollectionResponse.collection:type_name -> omma.v1.Collection
+	6,  // 24: omma.v1.UpdateCollectionRequest.attribute_types:type_name -> omma.v1.AttributeDeclaration
+	48, // 25: omma.v1.UpdateCollectionRequest.tombstone_retention:type_name -> google.protobuf.Duration
+	4,  // 26: omma.v1.UpdateCollectionResponse.collection:type_name -> omma.v1.Collection
+	47, // 27: omma.v1.AddFieldRequest.field:type_name -> omma.v1.Field
+	4,  // 28: omma.v1.AddFieldResponse.collection:type_name -> omma.v1.Collection
+	4,  // 29: omma.v1.DropFieldResponse.collection:type_name -> omma.v1.Collection
+	44, // 30: omma.v1.LearnProjectionRequest.labels:type_name -> omma.v1.LearnProjectionRequest.LabelsEntry
+	30, // 31: omma.v1.LearnProjectionResponse.evaluations:type_name -> omma.v1.Evaluation
+	3,  // 32: omma.v1.LearnProjectionResponse.method:type_name -> omma.v1.LearningMethod
+	3,  // 33: omma.v1.Evaluation.method:type_name -> omma.v1.LearningMethod
+	31, // 34: omma.v1.Evaluation.known_classes:type_name -> omma.v1.Quality
+	31, // 35: omma.v1.Evaluation.new_classes:type_name -> omma.v1.Quality
+	49, // 36: omma.v1.GetFieldWeightsResponse.weights:type_name -> omma.v1.Weights
+	34, // 37: omma.v1.SetAliasResponse.alias:type_name -> omma.v1.Alias
+	34, // 38: omma.v1.GetAliasResponse.alias:type_name -> omma.v1.Alias
+	34, // 39: omma.v1.ListAliasesResponse.aliases:type_name -> omma.v1.Alias
+	7,  // 40: omma.v1.CollectionService.CreateCollection:input_type -> omma.v1.CreateCollectionRequest
+	9,  // 41: omma.v1.CollectionService.GetCollection:input_type -> omma.v1.GetCollectionRequest
+	11, // 42: omma.v1.CollectionService.ListCollections:input_type -> omma.v1.ListCollectionsRequest
+	13, // 43: omma.v1.CollectionService.DeleteCollection:input_type -> omma.v1.DeleteCollectionRequest
+	16, // 44: omma.v1.CollectionService.ListDeletedCollections:input_type -> omma.v1.ListDeletedCollectionsRequest
+	18, // 45: omma.v1.CollectionService.UndeleteCollection:input_type -> omma.v1.UndeleteCollectionRequest
+	20, // 46: omma.v1.CollectionService.PurgeCollection:input_type -> omma.v1.PurgeCollectionRequest
+	22, // 47: omma.v1.CollectionService.UpdateCollection:input_type -> omma.v1.UpdateCollectionRequest
+	24, // 48: omma.v1.CollectionService.AddField:input_type -> omma.v1.AddFieldRequest
+	26, // 49: omma.v1.CollectionService.DropField:input_type -> omma.v1.DropFieldRequest
+	28, // 50: omma.v1.CollectionService.LearnProjection:input_type -> omma.v1.LearnProjectionRequest
+	32, // 51: omma.v1.CollectionService.GetFieldWeights:input_type -> omma.v1.GetFieldWeightsRequest
+	35, // 52: omma.v1.CollectionService.SetAlias:input_type -> omma.v1.SetAliasRequest
+	37, // 53: omma.v1.CollectionService.GetAlias:input_type -> omma.v1.GetAliasRequest
+	39, // 54: omma.v1.CollectionService.ListAliases:input_type -> omma.v1.ListAliasesRequest
+	41, // 55: omma.v1.CollectionService.DeleteAlias:input_type -> omma.v1.DeleteAliasRequest
+	8,  // 56: omma.v1.CollectionService.CreateCollection:output_type -> omma.v1.CreateCollectionResponse
+	10, // 57: omma.v1.CollectionService.GetCollection:output_type -> omma.v1.GetCollectionResponse
+	12, // 58: omma.v1.CollectionService.ListCollections:output_type -> omma.v1.ListCollectionsResponse
+	14, // 59: omma.v1.CollectionService.DeleteCollection:output_type -> omma.v1.DeleteCollectionResponse
+	17, // 60: omma.v1.CollectionService.ListDeletedCollections:output_type -> omma.v1.ListDeletedCollectionsResponse
+	19, // 61: omma.v1.CollectionService.UndeleteCollection:output_type -> omma.v1.UndeleteCollectionResponse
+	21, // 62: omma.v1.CollectionService.PurgeCollection:output_type -> omma.v1.PurgeCollectionResponse
+	23, // 63: omma.v1.CollectionService.UpdateCollection:output_type -> omma.v1.UpdateCollectionResponse
+	25, // 64: omma.v1.CollectionService.AddField:output_type -> omma.v1.AddFieldResponse
+	27, // 65: omma.v1.CollectionService.DropField:output_type -> omma.v1.DropFieldResponse
+	29, // 66: omma.v1.CollectionService.LearnProjection:output_type -> omma.v1.LearnProjectionResponse
+	33, // 67: omma.v1.CollectionService.GetFieldWeights:output_type -> omma.v1.GetFieldWeightsResponse
+	36, // 68: omma.v1.CollectionService.SetAlias:output_type -> omma.v1.SetAliasResponse
+	38, // 69: omma.v1.CollectionService.GetAlias:output_type -> omma.v1.GetAliasResponse
+	40, // 70: omma.v1.CollectionService.ListAliases:output_type -> omma.v1.ListAliasesResponse
+	42, // 71: omma.v1.CollectionService.DeleteAlias:output_type -> omma.v1.DeleteAliasResponse
+	56, // [56:72] is the sub-list for method output_type
+	40, // [40:56] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_collection_service_proto_init() }
@@ -3295,16 +3405,16 @@ func file_omma_v1_collection_service_proto_init() {
 	}
 	file_omma_v1_field_proto_init()
 	file_omma_v1_collection_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_omma_v1_collection_service_proto_msgTypes[2].OneofWrappers = []any{}
-	file_omma_v1_collection_service_proto_msgTypes[10].OneofWrappers = []any{}
-	file_omma_v1_collection_service_proto_msgTypes[17].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[3].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[11].OneofWrappers = []any{}
+	file_omma_v1_collection_service_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_collection_service_proto_rawDesc), len(file_omma_v1_collection_service_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,7 +28,7 @@ const (
 	Verdict_VERDICT_UNSPECIFIED Verdict = 0
 	// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
 	Verdict_VERDICT_KEEP Verdict = 1
-	// The preferred copy has all of this file's content and metadata.
+	// The preferred copy has the same bytes or the same pixels as this file, and all of its metadata.
 	Verdict_VERDICT_REDUNDANT Verdict = 2
 	// The image is a duplicate, but deleting it might lose something. A user should review it.
 	Verdict_VERDICT_REVIEW Verdict = 3
@@ -82,12 +82,11 @@ type ReviewReason int32
 
 const (
 	ReviewReason_REVIEW_REASON_UNSPECIFIED ReviewReason = 0
-	// One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
+	// One of the two copies is cropped, rotated or otherwise modified.
 	ReviewReason_REVIEW_REASON_EDITED ReviewReason = 1
 	// The image has something that the preferred copy lacks: see DuplicateImage.extras.
 	ReviewReason_REVIEW_REASON_EXTRA_DATA ReviewReason = 2
-	// Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
-	// but the smaller one is not clearly downscaled from the larger one.
+	// Either file may be the original. They look alike, but differ in size or encoding.
 	ReviewReason_REVIEW_REASON_AMBIGUOUS ReviewReason = 3
 	// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
 	ReviewReason_REVIEW_REASON_FINE_DETAIL ReviewReason = 4
@@ -95,6 +94,8 @@ const (
 	ReviewReason_REVIEW_REASON_SAME_FILE ReviewReason = 5
 	// The files of the better copies are missing or damaged, or their images are hidden.
 	ReviewReason_REVIEW_REASON_LAST_COPY ReviewReason = 6
+	// The copies have the same pixels and metadata, but their GPS locations may differ: see Collection.keep_gps.
+	ReviewReason_REVIEW_REASON_UNKNOWN_LOCATION ReviewReason = 7
 )
 
 // Enum value maps for ReviewReason.
@@ -107,15 +108,17 @@ var (
 		4: "REVIEW_REASON_FINE_DETAIL",
 		5: "REVIEW_REASON_SAME_FILE",
 		6: "REVIEW_REASON_LAST_COPY",
+		7: "REVIEW_REASON_UNKNOWN_LOCATION",
 	}
 	ReviewReason_value = map[string]int32{
-		"REVIEW_REASON_UNSPECIFIED": 0,
-		"REVIEW_REASON_EDITED":      1,
-		"REVIEW_REASON_EXTRA_DATA":  2,
-		"REVIEW_REASON_AMBIGUOUS":   3,
-		"REVIEW_REASON_FINE_DETAIL": 4,
-		"REVIEW_REASON_SAME_FILE":   5,
-		"REVIEW_REASON_LAST_COPY":   6,
+		"REVIEW_REASON_UNSPECIFIED":      0,
+		"REVIEW_REASON_EDITED":           1,
+		"REVIEW_REASON_EXTRA_DATA":       2,
+		"REVIEW_REASON_AMBIGUOUS":        3,
+		"REVIEW_REASON_FINE_DETAIL":      4,
+		"REVIEW_REASON_SAME_FILE":        5,
+		"REVIEW_REASON_LAST_COPY":        6,
+		"REVIEW_REASON_UNKNOWN_LOCATION": 7,
 	}
 )
 
@@ -156,11 +159,11 @@ const (
 	KeepReason_KEEP_REASON_NOT_CROPPED KeepReason = 2
 	// See Relation.is_edited.
 	KeepReason_KEEP_REASON_NOT_EDITED KeepReason = 3
-	// The other image is a downscaled copy.
+	// The other image has fewer pixels. It may still be the original.
 	KeepReason_KEEP_REASON_MORE_PIXELS KeepReason = 4
 	// Both are equally good, and the preferred image's ID is shorter or sorts first.
 	KeepReason_KEEP_REASON_FIRST_ID KeepReason = 5
-	// The other image has more pixels, but seems to be upscaled.
+	// The other image has more pixels, but only the preferred one has the size that its camera recorded.
 	KeepReason_KEEP_REASON_NOT_UPSCALED KeepReason = 6
 	KeepReason_KEEP_REASON_NOT_DAMAGED  KeepReason = 7
 	// The other image's file is missing.
@@ -1399,7 +1402,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fVERDICT_KEEP\x10\x01\x12\x15\n" +
 	"\x11VERDICT_REDUNDANT\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_REVIEW\x10\x03*\xdb\x01\n" +
+	"\x0eVERDICT_REVIEW\x10\x03*\xff\x01\n" +
 	"\fReviewReason\x12\x1d\n" +
 	"\x19REVIEW_REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REVIEW_REASON_EDITED\x10\x01\x12\x1c\n" +
@@ -1407,7 +1410,8 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x17REVIEW_REASON_AMBIGUOUS\x10\x03\x12\x1d\n" +
 	"\x19REVIEW_REASON_FINE_DETAIL\x10\x04\x12\x1b\n" +
 	"\x17REVIEW_REASON_SAME_FILE\x10\x05\x12\x1b\n" +
-	"\x17REVIEW_REASON_LAST_COPY\x10\x06*\xa9\x02\n" +
+	"\x17REVIEW_REASON_LAST_COPY\x10\x06\x12\"\n" +
+	"\x1eREVIEW_REASON_UNKNOWN_LOCATION\x10\a*\xa9\x02\n" +
 	"\n" +
 	"KeepReason\x12\x1b\n" +
 	"\x17KEEP_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +

@@ -32,6 +32,7 @@ const (
 //
 // Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
 // thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+// It never pairs the images of different namespaces: see Collection.namespaced.
 type DuplicateServiceClient interface {
 	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
 	// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
@@ -113,6 +114,7 @@ func (c *duplicateServiceClient) CompareCollections(ctx context.Context, in *Com
 //
 // Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
 // thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+// It never pairs the images of different namespaces: see Collection.namespaced.
 type DuplicateServiceServer interface {
 	// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
 	// this request. If such a job is already running, the new job is queued. If one is already queued, that job is

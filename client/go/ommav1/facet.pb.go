@@ -21,8 +21,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Counts the hits of a result set by the values of an attribute, or by numeric ranges. A hit with a list counts once for
-// each distinct value or range. See Query.include_total for the definition of the result set.
+// Counts the hits of a result set by the values of an attribute, or by numeric ranges. Unless the total is capped, each
+// count is the total of the same query with an additional filter for that value or range. See Query.include_total for
+// the definition of the result set.
 type Facet struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
@@ -296,7 +297,8 @@ func (x *FacetRange) GetCount() uint32 {
 type Total struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Count uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// The query has more hits than Query.max_total. The count, the facets and the sorting cover only the best of them.
+	// The query has more hits than Query.max_total, or its facets would have to examine too many images that are merged
+	// or hidden. The count, the facets and the sorting then cover only the best hits.
 	Capped        bool `protobuf:"varint,2,opt,name=capped,proto3" json:"capped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

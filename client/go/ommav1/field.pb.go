@@ -731,8 +731,10 @@ type MapSettings struct {
 	ClusterNames []string `protobuf:"bytes,1,rep,name=cluster_names,json=clusterNames,proto3" json:"cluster_names,omitempty"`
 	// A projection of shape [1 + 64, input dimensions], whose first row is the center, followed by the sampled images as
 	// a matrix of shape [images, 67]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
-	// the server computes it with UMAP.
-	Layout        *Weights `protobuf:"bytes,2,opt,name=layout,proto3" json:"layout,omitempty"`
+	// the server computes it with UMAP, and replaces it after a sampled image has been deleted or replaced.
+	Layout *Weights `protobuf:"bytes,2,opt,name=layout,proto3" json:"layout,omitempty"`
+	// Output only. The client has sent the layout, so the server never replaces it.
+	IsSupplied    bool `protobuf:"varint,3,opt,name=is_supplied,json=isSupplied,proto3" json:"is_supplied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -779,6 +781,13 @@ func (x *MapSettings) GetLayout() *Weights {
 		return x.Layout
 	}
 	return nil
+}
+
+func (x *MapSettings) GetIsSupplied() bool {
+	if x != nil {
+		return x.IsSupplied
+	}
+	return false
 }
 
 // Detection of wrong labels, by comparison with the labels of the nearest neighbors.
@@ -1232,10 +1241,12 @@ const file_omma_v1_field_proto_rawDesc = "" +
 	"embeddings\x12 \n" +
 	"\tmin_score\x18\x03 \x01(\x02H\x00R\bminScore\x88\x01\x01B\f\n" +
 	"\n" +
-	"_min_score\"\\\n" +
+	"_min_score\"}\n" +
 	"\vMapSettings\x12#\n" +
 	"\rcluster_names\x18\x01 \x03(\tR\fclusterNames\x12(\n" +
-	"\x06layout\x18\x02 \x01(\v2\x10.omma.v1.WeightsR\x06layout\"=\n" +
+	"\x06layout\x18\x02 \x01(\v2\x10.omma.v1.WeightsR\x06layout\x12\x1f\n" +
+	"\vis_supplied\x18\x03 \x01(\bR\n" +
+	"isSupplied\"=\n" +
 	"\x12MislabeledSettings\x12'\n" +
 	"\x0flabel_attribute\x18\x01 \x01(\tR\x0elabelAttribute\"T\n" +
 	"\aWeights\x12\x12\n" +

@@ -977,8 +977,7 @@ func (x *UpdateAttributesResponse) GetSessionToken() *SessionToken {
 type UpdateMatchingImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-	// written before the job has ended may or may not be updated.
+	// Required, unless all_images is set. Writes after the job was accepted do not change which images it selects.
 	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// See AttributeUpdate.set and AttributeUpdate.remove.
 	Set    map[string]*AttributeValue `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1292,8 +1291,10 @@ type BatchGetImagesRequest struct {
 	SessionTokens      []*SessionToken `protobuf:"bytes,5,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	IncludeThumbnail   bool            `protobuf:"varint,6,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
 	IncludeRenameToken bool            `protobuf:"varint,7,opt,name=include_rename_token,json=includeRenameToken,proto3" json:"include_rename_token,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Also returns what is remembered of missing and expired images: see Image.absence.
+	IncludeAbsent bool `protobuf:"varint,8,opt,name=include_absent,json=includeAbsent,proto3" json:"include_absent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BatchGetImagesRequest) Reset() {
@@ -1375,6 +1376,13 @@ func (x *BatchGetImagesRequest) GetIncludeRenameToken() bool {
 	return false
 }
 
+func (x *BatchGetImagesRequest) GetIncludeAbsent() bool {
+	if x != nil {
+		return x.IncludeAbsent
+	}
+	return false
+}
+
 type BatchGetImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request, without those that do not exist.
@@ -1443,8 +1451,11 @@ type DeleteImagesRequest struct {
 	// Optional versions of the deletions, by ID: see NewImage.external_version. A deletion with a version leaves a
 	// tombstone even if the image does not exist, so that an older upsert that arrives later is stale.
 	ExternalVersions map[string]uint64 `protobuf:"bytes,6,rep,name=external_versions,json=externalVersions,proto3" json:"external_versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The images' files have disappeared, and may return. For 30 days, BatchGetImages with include_absent returns each
+	// image's attributes, rename token and etag. To bring the image back, upsert its file with these three values.
+	AsMissing     bool `protobuf:"varint,7,opt,name=as_missing,json=asMissing,proto3" json:"as_missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteImagesRequest) Reset() {
@@ -1517,6 +1528,13 @@ func (x *DeleteImagesRequest) GetExternalVersions() map[string]uint64 {
 		return x.ExternalVersions
 	}
 	return nil
+}
+
+func (x *DeleteImagesRequest) GetAsMissing() bool {
+	if x != nil {
+		return x.AsMissing
+	}
+	return false
 }
 
 type DeleteImagesResponse struct {
@@ -1712,9 +1730,9 @@ func (x *ListImagesRequest) GetSessionTokens() []*SessionToken {
 	return nil
 }
 
-// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by the code points
-// in their first 128 bytes, and a list is sorted by the member that comes first. Empty lists come last. Ties are
-// ordered by ascending ID. Images without the attribute are not listed.
+// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by code point, and
+// a list is sorted by the member that comes first. Empty lists come last. Ties are ordered by ascending ID. Images
+// without the attribute are not listed.
 type ImageOrder struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Attribute  string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
@@ -2047,11 +2065,13 @@ type AttributeCounts struct {
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
 	// Ordered by descending count.
 	Values []*ValueCount `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
-	// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
-	// distinct values, or more than 512 KiB of them, the counts may be too low.
-	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Some values were omitted because of max_values or the size of the response.
+	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// An omitted value may be more frequent than a returned one, because the attribute has too many distinct values to
+	// compare them all. The returned counts are still exact.
+	RankingUncertain bool `protobuf:"varint,4,opt,name=ranking_uncertain,json=rankingUncertain,proto3" json:"ranking_uncertain,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AttributeCounts) Reset() {
@@ -2101,6 +2121,13 @@ func (x *AttributeCounts) GetValues() []*ValueCount {
 func (x *AttributeCounts) GetTruncated() bool {
 	if x != nil {
 		return x.Truncated
+	}
+	return false
+}
+
+func (x *AttributeCounts) GetRankingUncertain() bool {
+	if x != nil {
+		return x.RankingUncertain
 	}
 	return false
 }
@@ -2443,7 +2470,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0esession_tokens\x18\x05 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12+\n" +
 	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\"8\n" +
 	"\x10GetImageResponse\x12$\n" +
-	"\x05image\x18\x01 \x01(\v2\x0e.omma.v1.ImageR\x05image\"\xcd\x02\n" +
+	"\x05image\x18\x01 \x01(\v2\x0e.omma.v1.ImageR\x05image\"\xf4\x02\n" +
 	"\x15BatchGetImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2453,10 +2480,11 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x05 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12+\n" +
 	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\x120\n" +
-	"\x14include_rename_token\x18\a \x01(\bR\x12includeRenameToken\"e\n" +
+	"\x14include_rename_token\x18\a \x01(\bR\x12includeRenameToken\x12%\n" +
+	"\x0einclude_absent\x18\b \x01(\bR\rincludeAbsent\"e\n" +
 	"\x16BatchGetImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12#\n" +
-	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\xb5\x03\n" +
+	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\xd4\x03\n" +
 	"\x13DeleteImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2466,7 +2494,9 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
 	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\x12D\n" +
 	"\bif_match\x18\x05 \x03(\v2).omma.v1.DeleteImagesRequest.IfMatchEntryR\aifMatch\x12_\n" +
-	"\x11external_versions\x18\x06 \x03(\v22.omma.v1.DeleteImagesRequest.ExternalVersionsEntryR\x10externalVersions\x1a:\n" +
+	"\x11external_versions\x18\x06 \x03(\v22.omma.v1.DeleteImagesRequest.ExternalVersionsEntryR\x10externalVersions\x12\x1d\n" +
+	"\n" +
+	"as_missing\x18\a \x01(\bR\tasMissing\x1a:\n" +
 	"\fIfMatchEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aC\n" +
@@ -2535,11 +2565,12 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0emissing_counts\x18\x05 \x03(\v2/.omma.v1.CountImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa7\x01\n" +
 	"\x0fAttributeCounts\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12+\n" +
 	"\x06values\x18\x02 \x03(\v2\x13.omma.v1.ValueCountR\x06values\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\\\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12+\n" +
+	"\x11ranking_uncertain\x18\x04 \x01(\bR\x10rankingUncertain\"\\\n" +
 	"\n" +
 	"ValueCount\x12-\n" +
 	"\x05value\x18\x01 \x01(\v2\x17.omma.v1.AttributeValueR\x05value\x12\x1f\n" +

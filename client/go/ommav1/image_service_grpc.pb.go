@@ -55,7 +55,7 @@ type ImageServiceClient interface {
 	// concurrent updates of different attributes all take effect.
 	UpdateAttributes(ctx context.Context, in *UpdateAttributesRequest, opts ...grpc.CallOption) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
-	// The job is queued behind the collection's earlier updates and deletions by filter.
+	// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
 	UpdateMatchingImages(ctx context.Context, in *UpdateMatchingImagesRequest, opts ...grpc.CallOption) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. Fails with NOT_FOUND if it does not exist.
 	GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error)
@@ -69,7 +69,7 @@ type ImageServiceClient interface {
 	// Counts the images that match a filter, in total and for each value of some attributes (facets).
 	CountImages(ctx context.Context, in *CountImagesRequest, opts ...grpc.CallOption) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-	// The job is queued behind the collection's earlier updates and deletions by filter.
+	// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
 	DeleteMatchingImages(ctx context.Context, in *DeleteMatchingImagesRequest, opts ...grpc.CallOption) (*DeleteMatchingImagesResponse, error)
 }
 
@@ -208,7 +208,7 @@ type ImageServiceServer interface {
 	// concurrent updates of different attributes all take effect.
 	UpdateAttributes(context.Context, *UpdateAttributesRequest) (*UpdateAttributesResponse, error)
 	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
-	// The job is queued behind the collection's earlier updates and deletions by filter.
+	// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
 	UpdateMatchingImages(context.Context, *UpdateMatchingImagesRequest) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. Fails with NOT_FOUND if it does not exist.
 	GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error)
@@ -222,7 +222,7 @@ type ImageServiceServer interface {
 	// Counts the images that match a filter, in total and for each value of some attributes (facets).
 	CountImages(context.Context, *CountImagesRequest) (*CountImagesResponse, error)
 	// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-	// The job is queued behind the collection's earlier updates and deletions by filter.
+	// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
 	DeleteMatchingImages(context.Context, *DeleteMatchingImagesRequest) (*DeleteMatchingImagesResponse, error)
 	mustEmbedUnimplementedImageServiceServer()
 }

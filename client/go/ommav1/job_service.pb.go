@@ -226,7 +226,8 @@ type Job struct {
 	// Name of the field that the job backfills; empty for other kinds.
 	Field string   `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	State JobState `protobuf:"varint,5,opt,name=state,proto3,enum=omma.v1.JobState" json:"state,omitempty"`
-	// The number of processed images. It may be too low after a failover.
+	// The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+	// that it has examined.
 	DoneCount uint64 `protobuf:"varint,6,opt,name=done_count,json=doneCount,proto3" json:"done_count,omitempty"`
 	// The approximate number of images that remain to be processed.
 	RemainingCount uint64 `protobuf:"varint,7,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`

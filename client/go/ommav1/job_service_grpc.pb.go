@@ -34,7 +34,8 @@ const (
 // Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
 // start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
 //
-// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
+// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
+// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
 type JobServiceClient interface {
 	// Lists all unfinished jobs and the latest 100 finished ones, newest first.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
@@ -43,6 +44,7 @@ type JobServiceClient interface {
 	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(ctx context.Context, in *ListSkippedImagesRequest, opts ...grpc.CallOption) (*ListSkippedImagesResponse, error)
 	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+	// A paused update still applies to an image before a write by ID changes that image.
 	// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
 	PauseJob(ctx context.Context, in *PauseJobRequest, opts ...grpc.CallOption) (*PauseJobResponse, error)
 	// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
@@ -127,7 +129,8 @@ func (c *jobServiceClient) CancelJob(ctx context.Context, in *CancelJobRequest, 
 // Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
 // start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
 //
-// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted.
+// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
+// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
 type JobServiceServer interface {
 	// Lists all unfinished jobs and the latest 100 finished ones, newest first.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
@@ -136,6 +139,7 @@ type JobServiceServer interface {
 	// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
 	ListSkippedImages(context.Context, *ListSkippedImagesRequest) (*ListSkippedImagesResponse, error)
 	// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+	// A paused update still applies to an image before a write by ID changes that image.
 	// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
 	PauseJob(context.Context, *PauseJobRequest) (*PauseJobResponse, error)
 	// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the

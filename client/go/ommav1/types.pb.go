@@ -23,6 +23,61 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Why an image has left its collection, although no client has deleted it. Searches, listings and counts omit an absent
+// image. Omma forgets it when its ID is upserted or deleted, or when a delete by filter matches it.
+type Absence int32
+
+const (
+	Absence_ABSENCE_UNSPECIFIED Absence = 0
+	// Its file has disappeared: see DeleteImagesRequest.as_missing. Everything except the thumbnail and the computed
+	// embeddings is remembered for 30 days.
+	Absence_ABSENCE_MISSING Absence = 1
+	// It was indexed from a folder, and has expired. Its ID, content digest and expiry time are remembered until it is
+	// deleted as missing, so that indexing the folder does not store it again.
+	Absence_ABSENCE_EXPIRED Absence = 2
+)
+
+// Enum value maps for Absence.
+var (
+	Absence_name = map[int32]string{
+		0: "ABSENCE_UNSPECIFIED",
+		1: "ABSENCE_MISSING",
+		2: "ABSENCE_EXPIRED",
+	}
+	Absence_value = map[string]int32{
+		"ABSENCE_UNSPECIFIED": 0,
+		"ABSENCE_MISSING":     1,
+		"ABSENCE_EXPIRED":     2,
+	}
+)
+
+func (x Absence) Enum() *Absence {
+	p := new(Absence)
+	*p = x
+	return p
+}
+
+func (x Absence) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Absence) Descriptor() protoreflect.EnumDescriptor {
+	return file_omma_v1_types_proto_enumTypes[0].Descriptor()
+}
+
+func (Absence) Type() protoreflect.EnumType {
+	return &file_omma_v1_types_proto_enumTypes[0]
+}
+
+func (x Absence) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Absence.Descriptor instead.
+func (Absence) EnumDescriptor() ([]byte, []int) {
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{0}
+}
+
 // Which writes a read must see.
 type Consistency int32
 
@@ -65,11 +120,11 @@ func (x Consistency) String() string {
 }
 
 func (Consistency) Descriptor() protoreflect.EnumDescriptor {
-	return file_omma_v1_types_proto_enumTypes[0].Descriptor()
+	return file_omma_v1_types_proto_enumTypes[1].Descriptor()
 }
 
 func (Consistency) Type() protoreflect.EnumType {
-	return &file_omma_v1_types_proto_enumTypes[0]
+	return &file_omma_v1_types_proto_enumTypes[1]
 }
 
 func (x Consistency) Number() protoreflect.EnumNumber {
@@ -78,7 +133,7 @@ func (x Consistency) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Consistency.Descriptor instead.
 func (Consistency) EnumDescriptor() ([]byte, []int) {
-	return file_omma_v1_types_proto_rawDescGZIP(), []int{0}
+	return file_omma_v1_types_proto_rawDescGZIP(), []int{1}
 }
 
 // A unit-length vector in the vector space of a field.
@@ -494,7 +549,10 @@ type Image struct {
 	// The version of the latest write that had one: see NewImage.external_version. It does not affect the etag.
 	ExternalVersion *uint64 `protobuf:"varint,13,opt,name=external_version,json=externalVersion,proto3,oneof" json:"external_version,omitempty"`
 	// The objects that the fields with the source "objects" have detected, in descending order of score for each field.
-	Objects       []*DetectedObject `protobuf:"bytes,14,rep,name=objects,proto3" json:"objects,omitempty"`
+	Objects []*DetectedObject `protobuf:"bytes,14,rep,name=objects,proto3" json:"objects,omitempty"`
+	// Only set with BatchGetImagesRequest.include_absent: the image is not in the collection, and this is what Omma
+	// remembers of it.
+	Absence       Absence `protobuf:"varint,15,opt,name=absence,proto3,enum=omma.v1.Absence" json:"absence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -625,6 +683,13 @@ func (x *Image) GetObjects() []*DetectedObject {
 		return x.Objects
 	}
 	return nil
+}
+
+func (x *Image) GetAbsence() Absence {
+	if x != nil {
+		return x.Absence
+	}
+	return Absence_ABSENCE_UNSPECIFIED
 }
 
 // An object in an image.
@@ -1008,7 +1073,7 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\x01R\x06values\"$\n" +
 	"\n" +
 	"StringList\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\tR\x06values\"\xf2\a\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\x9e\b\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12>\n" +
 	"\n" +
@@ -1029,7 +1094,8 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\frename_token\x18\v \x01(\fR\vrenameToken\x12'\n" +
 	"\x05lines\x18\f \x03(\v2\x11.omma.v1.TextLineR\x05lines\x12.\n" +
 	"\x10external_version\x18\r \x01(\x04H\x00R\x0fexternalVersion\x88\x01\x01\x121\n" +
-	"\aobjects\x18\x0e \x03(\v2\x17.omma.v1.DetectedObjectR\aobjects\x1aV\n" +
+	"\aobjects\x18\x0e \x03(\v2\x17.omma.v1.DetectedObjectR\aobjects\x12*\n" +
+	"\aabsence\x18\x0f \x01(\x0e2\x10.omma.v1.AbsenceR\aabsence\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -1063,7 +1129,11 @@ const file_omma_v1_types_proto_rawDesc = "" +
 	"\fGroupFailure\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage*v\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage*L\n" +
+	"\aAbsence\x12\x17\n" +
+	"\x13ABSENCE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fABSENCE_MISSING\x10\x01\x12\x13\n" +
+	"\x0fABSENCE_EXPIRED\x10\x02*v\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x17\n" +
@@ -1082,53 +1152,55 @@ func file_omma_v1_types_proto_rawDescGZIP() []byte {
 	return file_omma_v1_types_proto_rawDescData
 }
 
-var file_omma_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_omma_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_omma_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_omma_v1_types_proto_goTypes = []any{
-	(Consistency)(0),              // 0: omma.v1.Consistency
-	(*Embedding)(nil),             // 1: omma.v1.Embedding
-	(*BoundingBox)(nil),           // 2: omma.v1.BoundingBox
-	(*AttributeValue)(nil),        // 3: omma.v1.AttributeValue
-	(*NumberList)(nil),            // 4: omma.v1.NumberList
-	(*StringList)(nil),            // 5: omma.v1.StringList
-	(*Image)(nil),                 // 6: omma.v1.Image
-	(*DetectedObject)(nil),        // 7: omma.v1.DetectedObject
-	(*TextLine)(nil),              // 8: omma.v1.TextLine
-	(*SessionToken)(nil),          // 9: omma.v1.SessionToken
-	(*Status)(nil),                // 10: omma.v1.Status
-	(*Coverage)(nil),              // 11: omma.v1.Coverage
-	(*GroupFailure)(nil),          // 12: omma.v1.GroupFailure
-	nil,                           // 13: omma.v1.Image.AttributesEntry
-	nil,                           // 14: omma.v1.Image.EmbeddingsEntry
-	nil,                           // 15: omma.v1.Image.FieldsEntry
-	nil,                           // 16: omma.v1.Image.FileAttributesEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*anypb.Any)(nil),             // 18: google.protobuf.Any
+	(Absence)(0),                  // 0: omma.v1.Absence
+	(Consistency)(0),              // 1: omma.v1.Consistency
+	(*Embedding)(nil),             // 2: omma.v1.Embedding
+	(*BoundingBox)(nil),           // 3: omma.v1.BoundingBox
+	(*AttributeValue)(nil),        // 4: omma.v1.AttributeValue
+	(*NumberList)(nil),            // 5: omma.v1.NumberList
+	(*StringList)(nil),            // 6: omma.v1.StringList
+	(*Image)(nil),                 // 7: omma.v1.Image
+	(*DetectedObject)(nil),        // 8: omma.v1.DetectedObject
+	(*TextLine)(nil),              // 9: omma.v1.TextLine
+	(*SessionToken)(nil),          // 10: omma.v1.SessionToken
+	(*Status)(nil),                // 11: omma.v1.Status
+	(*Coverage)(nil),              // 12: omma.v1.Coverage
+	(*GroupFailure)(nil),          // 13: omma.v1.GroupFailure
+	nil,                           // 14: omma.v1.Image.AttributesEntry
+	nil,                           // 15: omma.v1.Image.EmbeddingsEntry
+	nil,                           // 16: omma.v1.Image.FieldsEntry
+	nil,                           // 17: omma.v1.Image.FileAttributesEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*anypb.Any)(nil),             // 19: google.protobuf.Any
 }
 var file_omma_v1_types_proto_depIdxs = []int32{
-	17, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
-	5,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
-	4,  // 2: omma.v1.AttributeValue.number_list_value:type_name -> omma.v1.NumberList
-	13, // 3: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
-	14, // 4: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
-	17, // 5: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
-	15, // 6: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
-	16, // 7: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
-	8,  // 8: omma.v1.Image.lines:type_name -> omma.v1.TextLine
-	7,  // 9: omma.v1.Image.objects:type_name -> omma.v1.DetectedObject
-	2,  // 10: omma.v1.DetectedObject.box:type_name -> omma.v1.BoundingBox
-	2,  // 11: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
-	18, // 12: omma.v1.Status.details:type_name -> google.protobuf.Any
-	12, // 13: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
-	3,  // 14: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	1,  // 15: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	3,  // 16: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 17: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	18, // 0: omma.v1.AttributeValue.timestamp_value:type_name -> google.protobuf.Timestamp
+	6,  // 1: omma.v1.AttributeValue.string_list_value:type_name -> omma.v1.StringList
+	5,  // 2: omma.v1.AttributeValue.number_list_value:type_name -> omma.v1.NumberList
+	14, // 3: omma.v1.Image.attributes:type_name -> omma.v1.Image.AttributesEntry
+	15, // 4: omma.v1.Image.embeddings:type_name -> omma.v1.Image.EmbeddingsEntry
+	18, // 5: omma.v1.Image.create_time:type_name -> google.protobuf.Timestamp
+	16, // 6: omma.v1.Image.fields:type_name -> omma.v1.Image.FieldsEntry
+	17, // 7: omma.v1.Image.file_attributes:type_name -> omma.v1.Image.FileAttributesEntry
+	9,  // 8: omma.v1.Image.lines:type_name -> omma.v1.TextLine
+	8,  // 9: omma.v1.Image.objects:type_name -> omma.v1.DetectedObject
+	0,  // 10: omma.v1.Image.absence:type_name -> omma.v1.Absence
+	3,  // 11: omma.v1.DetectedObject.box:type_name -> omma.v1.BoundingBox
+	3,  // 12: omma.v1.TextLine.box:type_name -> omma.v1.BoundingBox
+	19, // 13: omma.v1.Status.details:type_name -> google.protobuf.Any
+	13, // 14: omma.v1.Coverage.failures:type_name -> omma.v1.GroupFailure
+	4,  // 15: omma.v1.Image.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	2,  // 16: omma.v1.Image.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	4,  // 17: omma.v1.Image.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 18: omma.v1.Image.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_types_proto_init() }
@@ -1151,7 +1223,7 @@ func file_omma_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_types_proto_rawDesc), len(file_omma_v1_types_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,

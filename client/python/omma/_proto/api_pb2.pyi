@@ -9,6 +9,12 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class Absence(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ABSENCE_UNSPECIFIED: _ClassVar[Absence]
+    ABSENCE_MISSING: _ClassVar[Absence]
+    ABSENCE_EXPIRED: _ClassVar[Absence]
+
 class Consistency(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     CONSISTENCY_UNSPECIFIED: _ClassVar[Consistency]
@@ -216,6 +222,7 @@ class ReviewReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REVIEW_REASON_FINE_DETAIL: _ClassVar[ReviewReason]
     REVIEW_REASON_SAME_FILE: _ClassVar[ReviewReason]
     REVIEW_REASON_LAST_COPY: _ClassVar[ReviewReason]
+    REVIEW_REASON_UNKNOWN_LOCATION: _ClassVar[ReviewReason]
 
 class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -235,6 +242,9 @@ class Decision(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DECISION_UNSPECIFIED: _ClassVar[Decision]
     DECISION_KEPT: _ClassVar[Decision]
     DECISION_HIDDEN: _ClassVar[Decision]
+ABSENCE_UNSPECIFIED: Absence
+ABSENCE_MISSING: Absence
+ABSENCE_EXPIRED: Absence
 CONSISTENCY_UNSPECIFIED: Consistency
 CONSISTENCY_LINEARIZABLE: Consistency
 CONSISTENCY_SESSION: Consistency
@@ -365,6 +375,7 @@ REVIEW_REASON_AMBIGUOUS: ReviewReason
 REVIEW_REASON_FINE_DETAIL: ReviewReason
 REVIEW_REASON_SAME_FILE: ReviewReason
 REVIEW_REASON_LAST_COPY: ReviewReason
+REVIEW_REASON_UNKNOWN_LOCATION: ReviewReason
 KEEP_REASON_UNSPECIFIED: KeepReason
 KEEP_REASON_DECIDED: KeepReason
 KEEP_REASON_NOT_CROPPED: KeepReason
@@ -428,7 +439,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines", "external_version", "objects")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_content", "file_attributes", "rename_token", "lines", "external_version", "objects", "absence")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -471,6 +482,7 @@ class Image(_message.Message):
     LINES_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_VERSION_FIELD_NUMBER: _ClassVar[int]
     OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    ABSENCE_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
@@ -485,7 +497,8 @@ class Image(_message.Message):
     lines: _containers.RepeatedCompositeFieldContainer[TextLine]
     external_version: int
     objects: _containers.RepeatedCompositeFieldContainer[DetectedObject]
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ..., external_version: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[DetectedObject, _Mapping]]] = ...) -> None: ...
+    absence: Absence
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_content: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., rename_token: _Optional[bytes] = ..., lines: _Optional[_Iterable[_Union[TextLine, _Mapping]]] = ..., external_version: _Optional[int] = ..., objects: _Optional[_Iterable[_Union[DetectedObject, _Mapping]]] = ..., absence: _Optional[_Union[Absence, str]] = ...) -> None: ...
 
 class DetectedObject(_message.Message):
     __slots__ = ("label", "score", "box")
@@ -891,12 +904,14 @@ class TagSettings(_message.Message):
     def __init__(self, names: _Optional[_Iterable[str]] = ..., embeddings: _Optional[_Union[Weights, _Mapping]] = ..., min_score: _Optional[float] = ...) -> None: ...
 
 class MapSettings(_message.Message):
-    __slots__ = ("cluster_names", "layout")
+    __slots__ = ("cluster_names", "layout", "is_supplied")
     CLUSTER_NAMES_FIELD_NUMBER: _ClassVar[int]
     LAYOUT_FIELD_NUMBER: _ClassVar[int]
+    IS_SUPPLIED_FIELD_NUMBER: _ClassVar[int]
     cluster_names: _containers.RepeatedScalarFieldContainer[str]
     layout: Weights
-    def __init__(self, cluster_names: _Optional[_Iterable[str]] = ..., layout: _Optional[_Union[Weights, _Mapping]] = ...) -> None: ...
+    is_supplied: bool
+    def __init__(self, cluster_names: _Optional[_Iterable[str]] = ..., layout: _Optional[_Union[Weights, _Mapping]] = ..., is_supplied: bool = ...) -> None: ...
 
 class MislabeledSettings(_message.Message):
     __slots__ = ("label_attribute",)
@@ -992,7 +1007,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index", "languages", "synonyms", "attribute_types", "tombstone_retention")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant", "text_attributes", "target_recall", "recalls", "index", "languages", "synonyms", "attribute_types", "tombstone_retention", "namespaced", "restore")
     class RecallsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1025,6 +1040,8 @@ class Collection(_message.Message):
     SYNONYMS_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACED_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -1050,7 +1067,17 @@ class Collection(_message.Message):
     synonyms: _containers.RepeatedScalarFieldContainer[str]
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
     tombstone_retention: _duration_pb2.Duration
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    namespaced: bool
+    restore: RestoreStatus
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., recalls: _Optional[_Mapping[str, float]] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespaced: bool = ..., restore: _Optional[_Union[RestoreStatus, _Mapping]] = ...) -> None: ...
+
+class RestoreStatus(_message.Message):
+    __slots__ = ("backup_id", "is_finished")
+    BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_FINISHED_FIELD_NUMBER: _ClassVar[int]
+    backup_id: str
+    is_finished: bool
+    def __init__(self, backup_id: _Optional[str] = ..., is_finished: bool = ...) -> None: ...
 
 class AttributeDeclaration(_message.Message):
     __slots__ = ("attribute", "type")
@@ -1061,7 +1088,7 @@ class AttributeDeclaration(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., type: _Optional[_Union[AttributeType, str]] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index", "languages", "synonyms", "attribute_types", "tombstone_retention")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "image_url", "expiry_attribute", "fields", "keep_gps", "tenant", "text_attributes", "target_recall", "index", "languages", "synonyms", "attribute_types", "tombstone_retention", "namespaced")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1079,6 +1106,7 @@ class CreateCollectionRequest(_message.Message):
     SYNONYMS_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACED_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -1096,7 +1124,8 @@ class CreateCollectionRequest(_message.Message):
     synonyms: _containers.RepeatedScalarFieldContainer[str]
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
     tombstone_retention: _duration_pb2.Duration
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    namespaced: bool
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., image_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., target_recall: _Optional[float] = ..., index: _Optional[_Union[IndexType, str]] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespaced: bool = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1211,7 +1240,7 @@ class PurgeCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall", "languages", "synonyms", "clear_synonyms", "attribute_types", "clear_attribute_types", "tombstone_retention")
+    __slots__ = ("collection", "expiry_attribute", "image_url", "request_id", "default_field", "keep_gps", "tenant", "text_attributes", "clear_text_attributes", "target_recall", "languages", "synonyms", "clear_synonyms", "attribute_types", "clear_attribute_types", "tombstone_retention", "namespaced")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_URL_FIELD_NUMBER: _ClassVar[int]
@@ -1228,6 +1257,7 @@ class UpdateCollectionRequest(_message.Message):
     ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     CLEAR_ATTRIBUTE_TYPES_FIELD_NUMBER: _ClassVar[int]
     TOMBSTONE_RETENTION_FIELD_NUMBER: _ClassVar[int]
+    NAMESPACED_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
     image_url: str
@@ -1244,7 +1274,8 @@ class UpdateCollectionRequest(_message.Message):
     attribute_types: _containers.RepeatedCompositeFieldContainer[AttributeDeclaration]
     clear_attribute_types: bool
     tombstone_retention: _duration_pb2.Duration
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., clear_synonyms: bool = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., clear_attribute_types: bool = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    namespaced: bool
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., image_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ..., text_attributes: _Optional[_Iterable[str]] = ..., clear_text_attributes: bool = ..., target_recall: _Optional[float] = ..., languages: _Optional[_Iterable[str]] = ..., synonyms: _Optional[_Iterable[str]] = ..., clear_synonyms: bool = ..., attribute_types: _Optional[_Iterable[_Union[AttributeDeclaration, _Mapping]]] = ..., clear_attribute_types: bool = ..., tombstone_retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., namespaced: bool = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1669,7 +1700,7 @@ class GetImageResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[Image, _Mapping]] = ...) -> None: ...
 
 class BatchGetImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "include_embeddings", "consistency", "session_tokens", "include_thumbnail", "include_rename_token")
+    __slots__ = ("collection", "ids", "include_embeddings", "consistency", "session_tokens", "include_thumbnail", "include_rename_token", "include_absent")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1677,6 +1708,7 @@ class BatchGetImagesRequest(_message.Message):
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_RENAME_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_ABSENT_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     include_embeddings: bool
@@ -1684,7 +1716,8 @@ class BatchGetImagesRequest(_message.Message):
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
     include_rename_token: bool
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_rename_token: bool = ...) -> None: ...
+    include_absent: bool
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_rename_token: bool = ..., include_absent: bool = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
     __slots__ = ("images", "remaining_ids")
@@ -1695,7 +1728,7 @@ class BatchGetImagesResponse(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., remaining_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeleteImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "request_id", "collection_uid", "if_match", "external_versions")
+    __slots__ = ("collection", "ids", "request_id", "collection_uid", "if_match", "external_versions", "as_missing")
     class IfMatchEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1716,13 +1749,15 @@ class DeleteImagesRequest(_message.Message):
     COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     IF_MATCH_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    AS_MISSING_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
     collection_uid: int
     if_match: _containers.ScalarMap[str, str]
     external_versions: _containers.ScalarMap[str, int]
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ..., if_match: _Optional[_Mapping[str, str]] = ..., external_versions: _Optional[_Mapping[str, int]] = ...) -> None: ...
+    as_missing: bool
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ..., if_match: _Optional[_Mapping[str, str]] = ..., external_versions: _Optional[_Mapping[str, int]] = ..., as_missing: bool = ...) -> None: ...
 
 class DeleteImagesResponse(_message.Message):
     __slots__ = ("deleted_count", "session_token", "collection_uid", "stale_count")
@@ -2324,6 +2359,46 @@ class EmbedResult(_message.Message):
     unknown_words: _containers.RepeatedScalarFieldContainer[str]
     error: Status
     def __init__(self, embedding: _Optional[_Union[Embedding, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
+
+class EraseDeletedDataRequest(_message.Message):
+    __slots__ = ("request_id",)
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    request_id: str
+    def __init__(self, request_id: _Optional[str] = ...) -> None: ...
+
+class EraseDeletedDataResponse(_message.Message):
+    __slots__ = ("erasure_id",)
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: int
+    def __init__(self, erasure_id: _Optional[int] = ...) -> None: ...
+
+class GetErasureRequest(_message.Message):
+    __slots__ = ("erasure_id",)
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: int
+    def __init__(self, erasure_id: _Optional[int] = ...) -> None: ...
+
+class GetErasureResponse(_message.Message):
+    __slots__ = ("done", "nodes")
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    done: bool
+    nodes: _containers.RepeatedCompositeFieldContainer[NodeErasure]
+    def __init__(self, done: bool = ..., nodes: _Optional[_Iterable[_Union[NodeErasure, _Mapping]]] = ...) -> None: ...
+
+class NodeErasure(_message.Message):
+    __slots__ = ("node_id", "address", "reachable", "done", "activity")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    REACHABLE_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    address: str
+    reachable: bool
+    done: bool
+    activity: str
+    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., reachable: bool = ..., done: bool = ..., activity: _Optional[str] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
     __slots__ = ("node", "request_id")
