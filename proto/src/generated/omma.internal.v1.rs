@@ -760,6 +760,12 @@ pub struct Metadata {
     /// Ordered by collection, then by ID.
     #[prost(message, repeated, tag = "22")]
     pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
+    /// The latest request to erase deleted data from the disks, by a client or by a purge. IDs increase, with gaps.
+    #[prost(uint64, tag = "40")]
+    pub last_erasure_id: u64,
+    /// The latest such request by a client.
+    #[prost(uint64, tag = "41")]
+    pub last_manual_erasure_id: u64,
 }
 impl ::prost::Name for Metadata {
     const NAME: &'static str = "Metadata";
@@ -1153,7 +1159,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<IdempotencyKey>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 37, 38, 39, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34, 50"
+        tags = "1, 2, 3, 4, 37, 38, 39, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 70, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34, 62, 50, 60"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -1223,6 +1229,8 @@ pub mod metadata_command {
         AddField(super::AddField),
         #[prost(message, tag = "26")]
         DropField(super::DropField),
+        #[prost(message, tag = "70")]
+        ReplaceMap(super::ReplaceMap),
         #[prost(message, tag = "27")]
         StartDeletion(super::StartDeletion),
         #[prost(message, tag = "35")]
@@ -1244,8 +1252,12 @@ pub mod metadata_command {
         DeleteSubscription(super::DeleteSubscription),
         #[prost(message, tag = "34")]
         RestoreCollection(super::RestoreCollection),
+        #[prost(message, tag = "62")]
+        FinishRestore(super::FinishRestore),
         #[prost(message, tag = "50")]
         CompleteRecovery(super::CompleteRecovery),
+        #[prost(message, tag = "60")]
+        RequestErasure(super::RequestErasure),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -1256,6 +1268,19 @@ impl ::prost::Name for MetadataCommand {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.MetadataCommand".into()
+    }
+}
+/// Makes every node erase deleted data from its disk.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestErasure {}
+impl ::prost::Name for RequestErasure {
+    const NAME: &'static str = "RequestErasure";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RequestErasure".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RequestErasure".into()
     }
 }
 /// Forms a cluster. Has no effect if there is one already.
@@ -1327,6 +1352,9 @@ pub struct RestoreCollection {
     /// Their IDs and field IDs are reassigned.
     #[prost(message, repeated, tag = "2")]
     pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
+    /// See omma.v1.RestoreCollectionRequest.backup_id.
+    #[prost(string, tag = "3")]
+    pub backup_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RestoreCollection {
     const NAME: &'static str = "RestoreCollection";
@@ -1336,6 +1364,24 @@ impl ::prost::Name for RestoreCollection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.RestoreCollection".into()
+    }
+}
+/// See omma.v1.BackupService.FinishRestore.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishRestore {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(string, tag = "2")]
+    pub backup_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FinishRestore {
+    const NAME: &'static str = "FinishRestore";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.FinishRestore".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.FinishRestore".into()
     }
 }
 /// Updates the settings that are present.
@@ -1367,6 +1413,9 @@ pub struct UpdateCollection {
     pub attribute_types: ::core::option::Option<AttributeDeclarations>,
     #[prost(message, optional, tag = "12")]
     pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
+    /// Like keep_gps, it cannot be disabled. Requires feature level 16.
+    #[prost(bool, tag = "13")]
+    pub namespaced: bool,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -1449,6 +1498,30 @@ impl ::prost::Name for DropField {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.DropField".into()
+    }
+}
+/// Replaces the layout and the cluster names of a map field. The images keep their positions. Rejected with STALE_EPOCH
+/// unless the current layout has previous_digest. Requires feature level 16.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceMap {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(uint32, tag = "2")]
+    pub field_id: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub previous_digest: ::prost::bytes::Bytes,
+    /// The layout must not be larger than the previous one.
+    #[prost(message, optional, tag = "4")]
+    pub settings: ::core::option::Option<super::super::v1::MapSettings>,
+}
+impl ::prost::Name for ReplaceMap {
+    const NAME: &'static str = "ReplaceMap";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReplaceMap".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReplaceMap".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1722,6 +1795,10 @@ pub struct DeleteCollection {
     pub image_count: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "6")]
     pub memory_bytes: ::core::option::Option<u64>,
+    /// The credentials that deleted the collection, which may therefore undelete and purge it. Empty if authentication
+    /// was off, or if the cluster had a feature level below 16.
+    #[prost(string, tag = "7")]
+    pub deleted_by: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DeleteCollection {
     const NAME: &'static str = "DeleteCollection";
@@ -1741,7 +1818,7 @@ pub struct DeletedCollectionSelector {
     /// 0 matches any UID.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
-    /// If set, only the collections of this tenant match.
+    /// If set, only the collections of this tenant match. Only coordinators of the first release set it.
     #[prost(string, optional, tag = "3")]
     pub tenant: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -2230,6 +2307,10 @@ pub enum MetadataRejection {
     SubscriptionExists = 32,
     SubscriptionNotFound = 33,
     TooManySubscriptions = 34,
+    /// See omma.v1.RestoreStatus.
+    RestoreUnfinished = 46,
+    /// The collection's latest restore used another backup, or there was none.
+    NotRestoring = 47,
 }
 impl MetadataRejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2269,6 +2350,8 @@ impl MetadataRejection {
             Self::SubscriptionExists => "METADATA_REJECTION_SUBSCRIPTION_EXISTS",
             Self::SubscriptionNotFound => "METADATA_REJECTION_SUBSCRIPTION_NOT_FOUND",
             Self::TooManySubscriptions => "METADATA_REJECTION_TOO_MANY_SUBSCRIPTIONS",
+            Self::RestoreUnfinished => "METADATA_REJECTION_RESTORE_UNFINISHED",
+            Self::NotRestoring => "METADATA_REJECTION_NOT_RESTORING",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2309,6 +2392,8 @@ impl MetadataRejection {
             "METADATA_REJECTION_TOO_MANY_SUBSCRIPTIONS" => {
                 Some(Self::TooManySubscriptions)
             }
+            "METADATA_REJECTION_RESTORE_UNFINISHED" => Some(Self::RestoreUnfinished),
+            "METADATA_REJECTION_NOT_RESTORING" => Some(Self::NotRestoring),
             _ => None,
         }
     }
@@ -2341,8 +2426,9 @@ impl ::prost::Name for StoredRecord {
         "/omma.internal.v1.StoredRecord".into()
     }
 }
-/// The external version of a deleted image. An ID never has both a record and a tombstone.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+/// What remains of a deleted image: its external version, an absent image, or both.
+/// An ID never has both a record and a tombstone.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Tombstone {
     /// Log index × 4096 + position of the write that stored the tombstone in this group.
     #[prost(uint64, tag = "1")]
@@ -2354,6 +2440,8 @@ pub struct Tombstone {
     /// The start of the retention period, in microseconds since 1970.
     #[prost(int64, tag = "4")]
     pub create_micros: i64,
+    #[prost(message, optional, tag = "5")]
+    pub image: ::core::option::Option<AbsentImage>,
 }
 impl ::prost::Name for Tombstone {
     const NAME: &'static str = "Tombstone";
@@ -2363,6 +2451,32 @@ impl ::prost::Name for Tombstone {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.Tombstone".into()
+    }
+}
+/// What is remembered of a missing or expired image. See omma.v1.Absence.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AbsentImage {
+    /// Never empty.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub content_digest: ::prost::bytes::Bytes,
+    /// By field ID. Fields that have been dropped since are ignored.
+    #[prost(btree_map = "uint32, bytes", tag = "2")]
+    pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
+    /// The image has expired, and is remembered without a time limit. Otherwise it is missing.
+    #[prost(bool, tag = "3")]
+    pub is_expired: bool,
+    /// Tombstone.external_version is set.
+    #[prost(bool, tag = "4")]
+    pub has_external_version: bool,
+}
+impl ::prost::Name for AbsentImage {
+    const NAME: &'static str = "AbsentImage";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AbsentImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AbsentImage".into()
     }
 }
 /// A collection in one replica.
@@ -3018,7 +3132,7 @@ impl ::prost::Name for SnapshotEvent {
         "/omma.internal.v1.SnapshotEvent".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotTombstone {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
@@ -3090,6 +3204,26 @@ impl ::prost::Name for SnapshotEnd {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SnapshotEnd".into()
+    }
+}
+/// The latest erasure of deleted data that a node has completed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompletedErasure {
+    /// Metadata.last_erasure_id when it began.
+    #[prost(uint64, tag = "1")]
+    pub erasure_id: u64,
+    /// When it began, in microseconds since 1970. Everything that was deleted before has been erased.
+    #[prost(int64, tag = "2")]
+    pub start_micros: i64,
+}
+impl ::prost::Name for CompletedErasure {
+    const NAME: &'static str = "CompletedErasure";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.CompletedErasure".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.CompletedErasure".into()
     }
 }
 /// Where a field's values come from. It determines which values are kept when an image is overwritten or renamed.
@@ -3277,6 +3411,9 @@ pub struct UpsertRecords {
     /// record without an update deletes its image. Without records, the command only informs the group of the job.
     #[prost(message, optional, tag = "12")]
     pub job: ::core::option::Option<JobWrite>,
+    /// For a restore: records whose IDs have such an entry are skipped, with the effect STALE.
+    #[prost(enumeration = "KeptEntries", tag = "16")]
+    pub kept_entries: i32,
 }
 impl ::prost::Name for UpsertRecords {
     const NAME: &'static str = "UpsertRecords";
@@ -3363,6 +3500,7 @@ pub struct UpsertRecord {
     #[prost(bool, tag = "16")]
     pub is_stale: bool,
     /// With UPSERT_MODE_RESTORE: the record is a Tombstone, and has only id, external_version and create_micros.
+    /// The tombstone of an AbsentImage also has content_digest and values.
     #[prost(bool, tag = "17")]
     pub is_tombstone: bool,
     /// In a slot move: see StoredRecord.last_job_id. If absent, a new document gets StoredJobs.last_job_id.
@@ -3374,6 +3512,9 @@ pub struct UpsertRecord {
     /// With UpsertRecords.job: if the image has this etag before the record, RecordDetails.etag is its etag afterward.
     #[prost(string, tag = "26")]
     pub tracked_etag: ::prost::alloc::string::String,
+    /// With is_tombstone: see AbsentImage.is_expired.
+    #[prost(bool, tag = "30")]
+    pub is_expired: bool,
 }
 impl ::prost::Name for UpsertRecord {
     const NAME: &'static str = "UpsertRecord";
@@ -3464,9 +3605,15 @@ pub struct DeleteRecords {
     /// The proposer's clock, in microseconds since the Unix epoch. It becomes the creation time of tombstones.
     #[prost(int64, tag = "6")]
     pub write_micros: i64,
-    /// Set together with external_versions, because a tombstone may be the collection's first data in this group.
+    /// Set together with external_versions, and if it is newer than the group's schema.
     #[prost(message, optional, tag = "7")]
     pub schema: ::core::option::Option<StoredSchema>,
+    /// See omma.v1.DeleteImagesRequest.as_missing.
+    #[prost(bool, tag = "20")]
+    pub as_missing: bool,
+    /// If set, the images are deleted because the time in this attribute has passed. See omma.v1.ABSENCE_EXPIRED.
+    #[prost(string, tag = "21")]
+    pub expiry_attribute: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DeleteRecords {
     const NAME: &'static str = "DeleteRecords";
@@ -3484,6 +3631,9 @@ pub struct ExpireTombstones {
     /// See Tombstone.key. A tombstone that was replaced in the meantime has a new key, and is therefore kept.
     #[prost(uint64, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<u64>,
+    /// The keys of up to 4096 tombstones that lose their AbsentImage, but keep their external version.
+    #[prost(uint64, repeated, tag = "2")]
+    pub absent_image_keys: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for ExpireTombstones {
     const NAME: &'static str = "ExpireTombstones";
@@ -3724,6 +3874,37 @@ impl ::prost::Name for RecordDetails {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.RecordDetails".into()
+    }
+}
+/// The stored entries that a command does not replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum KeptEntries {
+    Unspecified = 0,
+    /// Images that have not expired.
+    Images = 1,
+    ImagesAndTombstones = 2,
+}
+impl KeptEntries {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "KEPT_ENTRIES_UNSPECIFIED",
+            Self::Images => "KEPT_ENTRIES_IMAGES",
+            Self::ImagesAndTombstones => "KEPT_ENTRIES_IMAGES_AND_TOMBSTONES",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "KEPT_ENTRIES_UNSPECIFIED" => Some(Self::Unspecified),
+            "KEPT_ENTRIES_IMAGES" => Some(Self::Images),
+            "KEPT_ENTRIES_IMAGES_AND_TOMBSTONES" => Some(Self::ImagesAndTombstones),
+            _ => None,
+        }
     }
 }
 /// How a record relates to the image that is stored under its ID.
@@ -4040,8 +4221,9 @@ pub struct Membership {
     /// A higher-ranked member of the group has the same bytes. This image then counts as IDENTICAL, regardless of relation.
     #[prost(bool, tag = "5")]
     pub has_identical_copy: bool,
-    /// The first 8 bytes of this image's content hash. Never 0. Hidden images refer to their kept copy by this key, so
-    /// that the reference survives a rename.
+    /// A hash of this image's content, which is never 0. Hidden images refer to their kept copy by this key, so that the
+    /// reference survives a rename. If the group was formed within a namespace, the key also covers the namespace, and is
+    /// even. Otherwise it is odd.
     #[prost(sfixed64, tag = "6")]
     pub content_key: i64,
     /// The content keys of up to 8 of the highest-ranked members that differ from this image only in size and compression.
@@ -6570,6 +6752,36 @@ pub mod raft_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetReadIndexRequest {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+}
+impl ::prost::Name for GetReadIndexRequest {
+    const NAME: &'static str = "GetReadIndexRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetReadIndexRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetReadIndexRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetReadIndexResponse {
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+}
+impl ::prost::Name for GetReadIndexResponse {
+    const NAME: &'static str = "GetReadIndexResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetReadIndexResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetReadIndexResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ObserveNodeRequest {}
 impl ::prost::Name for ObserveNodeRequest {
     const NAME: &'static str = "ObserveNodeRequest";
@@ -7274,6 +7486,33 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Returns a log index that covers every write that the group has acknowledged so far.
+        pub async fn get_read_index(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetReadIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetReadIndexResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.PlacementService/GetReadIndex",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.PlacementService", "GetReadIndex"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7353,6 +7592,14 @@ pub mod placement_service_server {
             request: tonic::Request<super::ImportEventsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ImportEventsResponse>,
+            tonic::Status,
+        >;
+        /// Returns a log index that covers every write that the group has acknowledged so far.
+        async fn get_read_index(
+            &self,
+            request: tonic::Request<super::GetReadIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetReadIndexResponse>,
             tonic::Status,
         >;
     }
@@ -7783,6 +8030,52 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.PlacementService/GetReadIndex" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetReadIndexSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::GetReadIndexRequest>
+                    for GetReadIndexSvc<T> {
+                        type Response = super::GetReadIndexResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetReadIndexRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_read_index(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetReadIndexSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9055,6 +9348,9 @@ pub struct GroupRequestHeader {
     /// See ImageCommand.last_job_id. The group's leader sets it, not the sender.
     #[prost(uint64, optional, tag = "24")]
     pub last_job_id: ::core::option::Option<u64>,
+    /// See omma.v1.Collection.namespaced.
+    #[prost(bool, tag = "30")]
+    pub namespaced: bool,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";
@@ -9179,6 +9475,9 @@ pub struct DeleteImagesRequest {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// See omma.v1.DeleteImagesRequest.as_missing.
+    #[prost(bool, tag = "6")]
+    pub as_missing: bool,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";
@@ -9228,6 +9527,9 @@ pub struct GetImagesRequest {
     pub min_applied_index: u64,
     #[prost(fixed64, tag = "6")]
     pub client: u64,
+    /// See omma.v1.BatchGetImagesRequest.include_absent.
+    #[prost(bool, tag = "7")]
+    pub include_absent: bool,
 }
 impl ::prost::Name for GetImagesRequest {
     const NAME: &'static str = "GetImagesRequest";
@@ -9272,6 +9574,8 @@ pub struct GroupImage {
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     #[prost(uint64, optional, tag = "7")]
     pub external_version: ::core::option::Option<u64>,
+    #[prost(enumeration = "super::super::v1::Absence", tag = "8")]
+    pub absence: i32,
 }
 impl ::prost::Name for GroupImage {
     const NAME: &'static str = "GroupImage";
@@ -9566,6 +9870,9 @@ pub struct MatchImagesRequest {
     pub are_stored: bool,
     #[prost(fixed64, tag = "5")]
     pub client: u64,
+    /// The images come from another collection, which has namespaces: see omma.v1.Collection.namespaced.
+    #[prost(bool, tag = "6")]
+    pub are_namespaced: bool,
 }
 impl ::prost::Name for MatchImagesRequest {
     const NAME: &'static str = "MatchImagesRequest";
@@ -9759,6 +10066,10 @@ pub struct ListGroupRequest {
     /// Only the images that a job has skipped.
     #[prost(message, optional, tag = "13")]
     pub skipped_by: ::core::option::Option<SkippedBy>,
+    /// Sorts strings by all of their bytes instead of the first 128. The sort keys of all groups must be comparable, so
+    /// the coordinator decides.
+    #[prost(bool, tag = "14")]
+    pub sorts_whole_strings: bool,
 }
 impl ::prost::Name for ListGroupRequest {
     const NAME: &'static str = "ListGroupRequest";
@@ -9849,6 +10160,12 @@ pub struct CountGroupRequest {
     pub client: u64,
     #[prost(enumeration = "super::super::v1::Period", tag = "8")]
     pub period: i32,
+    /// The maximum number of values in each of the response's `rarer_values`.
+    #[prost(uint32, tag = "9")]
+    pub max_rarer_values: u32,
+    /// If not empty, has one entry for each attribute. Only these values are counted, and they are returned in this order.
+    #[prost(message, repeated, tag = "10")]
+    pub only_values: ::prost::alloc::vec::Vec<ValueKeys>,
 }
 impl ::prost::Name for CountGroupRequest {
     const NAME: &'static str = "CountGroupRequest";
@@ -9860,16 +10177,58 @@ impl ::prost::Name for CountGroupRequest {
         "/omma.internal.v1.CountGroupRequest".into()
     }
 }
+/// Identifies attribute values by their concatenated keys, each of which has 17 bytes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValueKeys {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub keys: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for ValueKeys {
+    const NAME: &'static str = "ValueKeys";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ValueKeys".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ValueKeys".into()
+    }
+}
+/// The counts of the values that follow those of an AttributeCounts. Keys are much cheaper to read and send than values.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RarerValues {
+    /// See ValueKeys.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub keys: ::prost::bytes::Bytes,
+    /// One for each key.
+    #[prost(uint64, repeated, tag = "2")]
+    pub image_counts: ::prost::alloc::vec::Vec<u64>,
+    /// Still more values exist. None of them is more frequent than the last one that was returned.
+    #[prost(bool, tag = "3")]
+    pub truncated: bool,
+}
+impl ::prost::Name for RarerValues {
+    const NAME: &'static str = "RarerValues";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RarerValues".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RarerValues".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountGroupResponse {
     #[prost(uint64, tag = "1")]
     pub image_count: u64,
-    /// One for each attribute, with up to 1000 values.
+    /// One for each attribute, with its most frequent values.
     #[prost(message, repeated, tag = "2")]
     pub attributes: ::prost::alloc::vec::Vec<super::super::v1::AttributeCounts>,
     /// See SearchGroupResponse.missing_counts.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
+    /// One for each attribute.
+    #[prost(message, repeated, tag = "4")]
+    pub rarer_values: ::prost::alloc::vec::Vec<RarerValues>,
 }
 impl ::prost::Name for CountGroupResponse {
     const NAME: &'static str = "CountGroupResponse";
@@ -9941,6 +10300,12 @@ pub struct GetNodeStatusResponse {
     /// The node has too little memory for new images.
     #[prost(bool, tag = "6")]
     pub is_memory_full: bool,
+    /// The node has completed all erasures up to this ID. See Metadata.last_erasure_id.
+    #[prost(uint64, tag = "7")]
+    pub completed_erasure_id: u64,
+    /// See omma.v1.NodeErasure.activity.
+    #[prost(string, tag = "8")]
+    pub erasure_activity: ::prost::alloc::string::String,
 }
 impl ::prost::Name for GetNodeStatusResponse {
     const NAME: &'static str = "GetNodeStatusResponse";
@@ -10118,6 +10483,9 @@ pub struct ImportRecordsRequest {
     /// Stores the records even if their tenant has reached a storage limit. The limits of the node still apply.
     #[prost(bool, tag = "4")]
     pub ignore_tenant_limits: bool,
+    /// See omma.v1.RestoreImagesRequest.backup_id.
+    #[prost(string, tag = "5")]
+    pub backup_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ImportRecordsRequest {
     const NAME: &'static str = "ImportRecordsRequest";
@@ -10133,6 +10501,9 @@ impl ::prost::Name for ImportRecordsRequest {
 pub struct ImportRecordsResponse {
     #[prost(uint64, tag = "1")]
     pub applied_index: u64,
+    /// The number of images, excluding tombstones, that were not stored because their IDs are in use.
+    #[prost(uint32, tag = "2")]
+    pub skipped_count: u32,
 }
 impl ::prost::Name for ImportRecordsResponse {
     const NAME: &'static str = "ImportRecordsResponse";

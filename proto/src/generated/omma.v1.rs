@@ -197,6 +197,12 @@ pub struct Image {
     #[prost(message, repeated, tag = "14")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
+    /// Only set with BatchGetImagesRequest.include_absent: the image is not in the collection, and this is what Omma
+    /// remembers of it.
+    #[prost(enumeration = "Absence", tag = "15")]
+    #[serde(with = "crate::json::EnumName::<Absence>")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub absence: i32,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -317,6 +323,43 @@ impl ::prost::Name for GroupFailure {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.GroupFailure".into()
+    }
+}
+/// Why an image has left its collection, although no client has deleted it. Searches, listings and counts omit an absent
+/// image. Omma forgets it when its ID is upserted or deleted, or when a delete by filter matches it.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Absence {
+    Unspecified = 0,
+    /// Its file has disappeared: see DeleteImagesRequest.as_missing. Everything except the thumbnail and the computed
+    /// embeddings is remembered for 30 days.
+    Missing = 1,
+    /// It was indexed from a folder, and has expired. Its ID, content digest and expiry time are remembered until it is
+    /// deleted as missing, so that indexing the folder does not store it again.
+    Expired = 2,
+}
+impl Absence {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ABSENCE_UNSPECIFIED",
+            Self::Missing => "ABSENCE_MISSING",
+            Self::Expired => "ABSENCE_EXPIRED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ABSENCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ABSENCE_MISSING" => Some(Self::Missing),
+            "ABSENCE_EXPIRED" => Some(Self::Expired),
+            _ => None,
+        }
     }
 }
 /// Which writes a read must see.
@@ -835,8 +878,9 @@ impl ::prost::Name for SearchStep {
         "/omma.v1.SearchStep".into()
     }
 }
-/// Counts the hits of a result set by the values of an attribute, or by numeric ranges. A hit with a list counts once for
-/// each distinct value or range. See Query.include_total for the definition of the result set.
+/// Counts the hits of a result set by the values of an attribute, or by numeric ranges. Unless the total is capped, each
+/// count is the total of the same query with an additional filter for that value or range. See Query.include_total for
+/// the definition of the result set.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -952,7 +996,8 @@ impl ::prost::Name for FacetRange {
 pub struct Total {
     #[prost(uint32, tag = "1")]
     pub count: u32,
-    /// The query has more hits than Query.max_total. The count, the facets and the sorting cover only the best of them.
+    /// The query has more hits than Query.max_total, or its facets would have to examine too many images that are merged
+    /// or hidden. The count, the facets and the sorting then cover only the best hits.
     #[prost(bool, tag = "2")]
     pub capped: bool,
 }
@@ -3772,10 +3817,13 @@ pub struct MapSettings {
     pub cluster_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// A projection of shape \[1 + 64, input dimensions\], whose first row is the center, followed by the sampled images as
     /// a matrix of shape \[images, 67\]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
-    /// the server computes it with UMAP.
+    /// the server computes it with UMAP, and replaces it after a sampled image has been deleted or replaced.
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout: ::core::option::Option<Weights>,
+    /// Output only. The client has sent the layout, so the server never replaces it.
+    #[prost(bool, tag = "3")]
+    pub is_supplied: bool,
 }
 impl ::prost::Name for MapSettings {
     const NAME: &'static str = "MapSettings";
@@ -4029,6 +4077,109 @@ impl FieldState {
             "FIELD_STATE_READY" => Some(Self::Ready),
             _ => None,
         }
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseDeletedDataRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EraseDeletedDataRequest {
+    const NAME: &'static str = "EraseDeletedDataRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EraseDeletedDataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EraseDeletedDataRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseDeletedDataResponse {
+    #[prost(uint64, tag = "1")]
+    pub erasure_id: u64,
+}
+impl ::prost::Name for EraseDeletedDataResponse {
+    const NAME: &'static str = "EraseDeletedDataResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EraseDeletedDataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EraseDeletedDataResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetErasureRequest {
+    #[prost(uint64, tag = "1")]
+    pub erasure_id: u64,
+}
+impl ::prost::Name for GetErasureRequest {
+    const NAME: &'static str = "GetErasureRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetErasureRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetErasureRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetErasureResponse {
+    /// Every node has completed the erasure.
+    #[prost(bool, tag = "1")]
+    pub done: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeErasure>,
+}
+impl ::prost::Name for GetErasureResponse {
+    const NAME: &'static str = "GetErasureResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetErasureResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetErasureResponse".into()
+    }
+}
+/// The progress of an erasure on one shard node.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeErasure {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// A node that is unreachable completes the erasure when it returns.
+    #[prost(bool, tag = "3")]
+    pub reachable: bool,
+    #[prost(bool, tag = "4")]
+    pub done: bool,
+    /// What the node is doing or waiting for, if it is reachable and not done.
+    #[prost(string, tag = "5")]
+    pub activity: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NodeErasure {
+    const NAME: &'static str = "NodeErasure";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.NodeErasure".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.NodeErasure".into()
     }
 }
 #[derive(schemars::JsonSchema)]
@@ -5501,6 +5652,57 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("omma.v1.ClusterService", "RecoverCluster"));
             self.inner.unary(req, path, codec).await
         }
+        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+        pub async fn erase_deleted_data(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseDeletedDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedDataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/EraseDeletedData",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "EraseDeletedData"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns which shard nodes have completed an erasure.
+        pub async fn get_erasure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetErasureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetErasureResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/GetErasure",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetErasure"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5593,6 +5795,23 @@ pub mod cluster_service_server {
             request: tonic::Request<super::RecoverClusterRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RecoverClusterResponse>,
+            tonic::Status,
+        >;
+        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+        async fn erase_deleted_data(
+            &self,
+            request: tonic::Request<super::EraseDeletedDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedDataResponse>,
+            tonic::Status,
+        >;
+        /// Returns which shard nodes have completed an erasure.
+        async fn get_erasure(
+            &self,
+            request: tonic::Request<super::GetErasureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetErasureResponse>,
             tonic::Status,
         >;
     }
@@ -6084,6 +6303,97 @@ pub mod cluster_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/omma.v1.ClusterService/EraseDeletedData" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseDeletedDataSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::EraseDeletedDataRequest>
+                    for EraseDeletedDataSvc<T> {
+                        type Response = super::EraseDeletedDataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseDeletedDataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::erase_deleted_data(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseDeletedDataSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/GetErasure" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetErasureSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetErasureRequest>
+                    for GetErasureSvc<T> {
+                        type Response = super::GetErasureResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetErasureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::get_erasure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetErasureSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -6246,6 +6556,15 @@ pub struct Collection {
     #[serde(with = "crate::json::Seconds")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
+    /// The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+    /// different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+    /// namespace enables this setting. It cannot be disabled.
+    #[prost(bool, tag = "30")]
+    pub namespaced: bool,
+    /// The latest restore into this collection, if there was one.
+    #[prost(message, optional, tag = "32")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: ::core::option::Option<RestoreStatus>,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -6255,6 +6574,31 @@ impl ::prost::Name for Collection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Collection".into()
+    }
+}
+/// The restore of a backup into a collection.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreStatus {
+    /// See RestoreCollectionRequest.backup_id.
+    #[prost(string, tag = "1")]
+    pub backup_id: ::prost::alloc::string::String,
+    /// Until the restore is finished, the collection may lack images. It can be read and deleted, but writes, jobs, changes
+    /// of its fields and backups fail with RESTORE_UNFINISHED.
+    #[prost(bool, tag = "2")]
+    pub is_finished: bool,
+}
+impl ::prost::Name for RestoreStatus {
+    const NAME: &'static str = "RestoreStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RestoreStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RestoreStatus".into()
     }
 }
 /// Declares the type of an attribute.
@@ -6349,6 +6693,9 @@ pub struct CreateCollectionRequest {
     #[prost(message, optional, tag = "17")]
     #[serde(with = "crate::json::Seconds")]
     pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
+    /// See Collection.namespaced.
+    #[prost(bool, tag = "18")]
+    pub namespaced: bool,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -6724,6 +7071,9 @@ pub struct UpdateCollectionRequest {
     #[prost(message, optional, tag = "16")]
     #[serde(with = "crate::json::Seconds")]
     pub tombstone_retention: ::core::option::Option<::prost_types::Duration>,
+    /// Permanently enables Collection.namespaced. If the collection has groups of duplicates, a job forms them again.
+    #[prost(bool, tag = "17")]
+    pub namespaced: bool,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -10729,6 +11079,9 @@ pub struct BatchGetImagesRequest {
     pub include_thumbnail: bool,
     #[prost(bool, tag = "7")]
     pub include_rename_token: bool,
+    /// Also returns what is remembered of missing and expired images: see Image.absence.
+    #[prost(bool, tag = "8")]
+    pub include_absent: bool,
 }
 impl ::prost::Name for BatchGetImagesRequest {
     const NAME: &'static str = "BatchGetImagesRequest";
@@ -10793,6 +11146,10 @@ pub struct DeleteImagesRequest {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// The images' files have disappeared, and may return. For 30 days, BatchGetImages with include_absent returns each
+    /// image's attributes, rename token and etag. To bring the image back, upsert its file with these three values.
+    #[prost(bool, tag = "7")]
+    pub as_missing: bool,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";
@@ -10876,9 +11233,9 @@ impl ::prost::Name for ListImagesRequest {
         "/omma.v1.ListImagesRequest".into()
     }
 }
-/// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by the code points
-/// in their first 128 bytes, and a list is sorted by the member that comes first. Empty lists come last. Ties are
-/// ordered by ascending ID. Images without the attribute are not listed.
+/// Sorts by an attribute. Numbers come before timestamps, strings and booleans. Strings are compared by code point, and
+/// a list is sorted by the member that comes first. Empty lists come last. Ties are ordered by ascending ID. Images
+/// without the attribute are not listed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOrder {
     #[prost(string, tag = "1")]
@@ -11021,10 +11378,13 @@ pub struct AttributeCounts {
     /// Ordered by descending count.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<ValueCount>,
-    /// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
-    /// distinct values, or more than 512 KiB of them, the counts may be too low.
+    /// Some values were omitted because of max_values or the size of the response.
     #[prost(bool, tag = "3")]
     pub truncated: bool,
+    /// An omitted value may be more frequent than a returned one, because the attribute has too many distinct values to
+    /// compare them all. The returned counts are still exact.
+    #[prost(bool, tag = "4")]
+    pub ranking_uncertain: bool,
 }
 impl ::prost::Name for AttributeCounts {
     const NAME: &'static str = "AttributeCounts";
@@ -13441,7 +13801,7 @@ pub enum Verdict {
     Unspecified = 0,
     /// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
     Keep = 1,
-    /// The preferred copy has all of this file's content and metadata.
+    /// The preferred copy has the same bytes or the same pixels as this file, and all of its metadata.
     Redundant = 2,
     /// The image is a duplicate, but deleting it might lose something. A user should review it.
     Review = 3,
@@ -13477,12 +13837,11 @@ impl Verdict {
 #[repr(i32)]
 pub enum ReviewReason {
     Unspecified = 0,
-    /// One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
+    /// One of the two copies is cropped, rotated or otherwise modified.
     Edited = 1,
     /// The image has something that the preferred copy lacks: see DuplicateImage.extras.
     ExtraData = 2,
-    /// Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
-    /// but the smaller one is not clearly downscaled from the larger one.
+    /// Either file may be the original. They look alike, but differ in size or encoding.
     Ambiguous = 3,
     /// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
     FineDetail = 4,
@@ -13490,6 +13849,8 @@ pub enum ReviewReason {
     SameFile = 5,
     /// The files of the better copies are missing or damaged, or their images are hidden.
     LastCopy = 6,
+    /// The copies have the same pixels and metadata, but their GPS locations may differ: see Collection.keep_gps.
+    UnknownLocation = 7,
 }
 impl ReviewReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -13505,6 +13866,7 @@ impl ReviewReason {
             Self::FineDetail => "REVIEW_REASON_FINE_DETAIL",
             Self::SameFile => "REVIEW_REASON_SAME_FILE",
             Self::LastCopy => "REVIEW_REASON_LAST_COPY",
+            Self::UnknownLocation => "REVIEW_REASON_UNKNOWN_LOCATION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -13517,6 +13879,7 @@ impl ReviewReason {
             "REVIEW_REASON_FINE_DETAIL" => Some(Self::FineDetail),
             "REVIEW_REASON_SAME_FILE" => Some(Self::SameFile),
             "REVIEW_REASON_LAST_COPY" => Some(Self::LastCopy),
+            "REVIEW_REASON_UNKNOWN_LOCATION" => Some(Self::UnknownLocation),
             _ => None,
         }
     }
@@ -13533,11 +13896,11 @@ pub enum KeepReason {
     NotCropped = 2,
     /// See Relation.is_edited.
     NotEdited = 3,
-    /// The other image is a downscaled copy.
+    /// The other image has fewer pixels. It may still be the original.
     MorePixels = 4,
     /// Both are equally good, and the preferred image's ID is shorter or sorts first.
     FirstId = 5,
-    /// The other image has more pixels, but seems to be upscaled.
+    /// The other image has more pixels, but only the preferred one has the size that its camera recorded.
     NotUpscaled = 6,
     NotDamaged = 7,
     /// The other image's file is missing.
@@ -13628,6 +13991,7 @@ pub mod duplicate_service_client {
     use tonic::codegen::http::Uri;
     /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
     /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+    /// It never pairs the images of different namespaces: see Collection.namespaced.
     #[derive(Debug, Clone)]
     pub struct DuplicateServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -13902,6 +14266,7 @@ pub mod duplicate_service_server {
     }
     /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
     /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+    /// It never pairs the images of different namespaces: see Collection.namespaced.
     #[derive(Debug)]
     pub struct DuplicateServiceServer<T> {
         inner: Arc<T>,
@@ -14325,8 +14690,11 @@ pub struct BackupImage {
     #[prost(uint64, optional, tag = "5")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_version: ::core::option::Option<u64>,
-    /// The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
-    /// ID, and restarts its retention period: see Collection.tombstone_retention.
+    /// The image was deleted, and only id and external_version are set. Restoring a tombstone restarts its retention
+    /// period: see Collection.tombstone_retention.
+    ///
+    /// The tombstone of an absent image (see Image.absence) has content_digest and values instead, and external_version is
+    /// optional. Its create_time is when the image went missing, and is not set for an expired image.
     #[prost(bool, tag = "6")]
     pub is_tombstone: bool,
 }
@@ -14517,6 +14885,10 @@ pub struct RestoreCollectionRequest {
     /// See CreateCollectionRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// Any text of up to 128 bytes that identifies the backup. If set, the collection must be new or empty, and is marked
+    /// as being restored until FinishRestore: see Collection.restore. Has no effect if it already has this mark.
+    #[prost(string, tag = "4")]
+    pub backup_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RestoreCollectionRequest {
     const NAME: &'static str = "RestoreCollectionRequest";
@@ -14564,6 +14936,10 @@ pub struct RestoreImagesRequest {
     /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "4")]
     pub collection_uid: u64,
+    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING unless that restore is unfinished. If empty, the
+    /// collection must have no unfinished restore, and IDs that have a tombstone are skipped, too.
+    #[prost(string, tag = "5")]
+    pub backup_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RestoreImagesRequest {
     const NAME: &'static str = "RestoreImagesRequest";
@@ -14579,7 +14955,7 @@ impl ::prost::Name for RestoreImagesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreImagesResponse {
-    /// Excludes tombstones.
+    /// Excludes tombstones, and images that were skipped because their IDs are in use.
     #[prost(uint32, tag = "1")]
     pub restored_count: u32,
 }
@@ -14591,6 +14967,52 @@ impl ::prost::Name for RestoreImagesResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.RestoreImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishRestoreRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING if the latest restore used another backup.
+    #[prost(string, tag = "2")]
+    pub backup_id: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for FinishRestoreRequest {
+    const NAME: &'static str = "FinishRestoreRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FinishRestoreRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FinishRestoreRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FinishRestoreResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub collection: ::core::option::Option<Collection>,
+}
+impl ::prost::Name for FinishRestoreResponse {
+    const NAME: &'static str = "FinishRestoreResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FinishRestoreResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FinishRestoreResponse".into()
     }
 }
 /// Generated client implementations.
@@ -14741,8 +15163,8 @@ pub mod backup_service_client {
         }
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
-        /// images when the backup was taken. This restarts the computation.
+        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+        /// computed for existing images when the backup was taken. This restarts the computation.
         pub async fn restore_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
@@ -14767,8 +15189,8 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
-        /// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
         pub async fn restore_images(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
@@ -14791,6 +15213,32 @@ pub mod backup_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+        pub async fn finish_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishRestoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/FinishRestore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "FinishRestore"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -14830,8 +15278,8 @@ pub mod backup_service_server {
         >;
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. After RestoreImages, call AddField for each field that was still being computed for existing
-        /// images when the backup was taken. This restarts the computation.
+        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+        /// computed for existing images when the backup was taken. This restarts the computation.
         async fn restore_collection(
             &self,
             request: tonic::Request<super::RestoreCollectionRequest>,
@@ -14839,13 +15287,22 @@ pub mod backup_service_server {
             tonic::Response<super::RestoreCollectionResponse>,
             tonic::Status,
         >;
-        /// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
-        /// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
         async fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RestoreImagesResponse>,
+            tonic::Status,
+        >;
+        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+        async fn finish_restore(
+            &self,
+            request: tonic::Request<super::FinishRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishRestoreResponse>,
             tonic::Status,
         >;
     }
@@ -15092,6 +15549,51 @@ pub mod backup_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RestoreImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.BackupService/FinishRestore" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishRestoreSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::FinishRestoreRequest>
+                    for FinishRestoreSvc<T> {
+                        type Response = super::FinishRestoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishRestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::finish_restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishRestoreSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
