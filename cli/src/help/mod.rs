@@ -7,7 +7,7 @@ use clap::Command;
 /// The top-level commands by topic, in the order in which `omma --help` lists them.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Basic", &["serve", "index", "search", "demo"]),
-    ("Image", &["list", "count", "get", "update", "delete"]),
+    ("Image", &["list", "count", "get", "update", "delete", "erase-deleted"]),
     ("Data", &["import", "export", "migrate"]),
     ("Discovery", &["duplicates", "recommend", "subscription"]),
     ("Collection", &["collection", "alias", "jobs", "backup", "restore"]),
