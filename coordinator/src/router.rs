@@ -143,7 +143,33 @@ impl GroupReader<'_> {
         request: &R,
         allow_partial: bool,
     ) -> Result<GroupResults<R::Response>, ApiError> {
-        self.scatter_except(request, allow_partial, None).await
+        let deadline = self.context.deadline;
+        let skipped = self.context.skipped_groups.as_deref().filter(|_| allow_partial);
+        let send = |map: Arc<ClusterMap>| async move {
+            let mut groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
+            let known_failures = skipped.map_or_else(Vec::new, |skipped| skipped.remove_from(&mut groups));
+            // A budget limits how long a group's request is retried. If partial results are allowed, the budgets are
+            // linked, so that retries to an unavailable group stop soon after all other groups have responded.
+            let budgets = if allow_partial {
+                RetryBudget::shared(deadline, groups.len())
+            } else {
+                groups.iter().map(|_| RetryBudget::independent(deadline)).collect()
+            };
+            let map = &map;
+            let node_batches = node_batch::group_by_node(self, map, groups.into_iter().zip(budgets));
+            let pending_reads = node_batches
+                .into_iter()
+                .map(|(node, groups)| self.query_node(map, node, groups, request));
+            // If slots have moved, fail without waiting for the other groups, because all of them are queried again.
+            let mut results: Vec<_> = try_join_all(pending_reads).await?.into_iter().flatten().collect();
+            if let Some(skipped) = skipped {
+                skipped.record_unresponsive(&results);
+            }
+            results.extend(known_failures.into_iter().map(|(group, error)| (group, Err(error))));
+            results.sort_by_key(|(group, _)| *group);
+            Ok(results)
+        };
+        moves::retry_if_moved(self.context, self.read_consistency.min_epoch(), send).await
     }
 
     /// Sends a read that prepares a search to every group that owns slots, and returns the responses.
@@ -164,42 +190,10 @@ impl GroupReader<'_> {
             ..self
         };
         let mut responses = Vec::new();
-        for (group, result) in reader.scatter_except(request, allow_partial, Some(skipped)).await? {
+        for (group, result) in reader.scatter(request, allow_partial).await? {
             responses.extend(skipped.record(group, result)?);
         }
         Ok(responses)
-    }
-
-    async fn scatter_except<R: ScatterRequest>(
-        self,
-        request: &R,
-        allow_partial: bool,
-        skipped: Option<&SkippedGroups>,
-    ) -> Result<GroupResults<R::Response>, ApiError> {
-        let deadline = self.context.deadline;
-        let send = |map: Arc<ClusterMap>| async move {
-            let mut groups: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
-            if let Some(skipped) = skipped {
-                groups.retain(|group| !skipped.contains(group.group_id));
-            }
-            // A budget limits how long a group's request is retried. If partial results are allowed, the budgets are
-            // linked, so that retries to an unavailable group stop soon after all other groups have responded.
-            let budgets = if allow_partial {
-                RetryBudget::shared(deadline, groups.len())
-            } else {
-                groups.iter().map(|_| RetryBudget::independent(deadline)).collect()
-            };
-            let map = &map;
-            let node_batches = node_batch::group_by_node(self, map, groups.into_iter().zip(budgets));
-            let pending_reads = node_batches
-                .into_iter()
-                .map(|(node, groups)| self.query_node(map, node, groups, request));
-            // If slots have moved, fail without waiting for the other groups, because all of them are queried again.
-            let mut results: Vec<_> = try_join_all(pending_reads).await?.into_iter().flatten().collect();
-            results.sort_by_key(|(group, _)| *group);
-            Ok(results)
-        };
-        moves::retry_if_moved(self.context, self.read_consistency.min_epoch(), send).await
     }
 
     /// Sends `request` to every group that owns slots, and returns all responses.
