@@ -23,7 +23,6 @@ use crate::scatter::coverage::fan_out_timeout;
 use crate::scatter::read_consistency::ReadConsistency;
 use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
-use crate::scatter::skipped_groups::SkippedGroups;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
 ///
@@ -175,7 +174,7 @@ impl GroupReader<'_> {
     /// Sends a read that prepares a search to every group that owns slots, and returns the responses.
     ///
     /// # Errors
-    /// Fails like [`Self::scatter_or_fail`], unless the request accepts partial results: see [`SkippedGroups`].
+    /// Fails like [`Self::scatter_or_fail`], unless the request accepts partial results.
     pub(crate) async fn scatter_auxiliary<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
         let Some(skipped) = self.context.skipped_groups.as_deref() else {
             return self.scatter_or_fail(request).await;
