@@ -235,6 +235,10 @@ fn an_image_is_preferred_to_its_mirrored_version_only_for_a_reason() {
     }
 
     assert_eq!(
+        summary(&[plain.clone(), mirrored.clone(), member("c", 3, json!({}))]),
+        ["a: Keep", "b: Edited", "c: Ambiguous"]
+    );
+    assert_eq!(
         summary(&[plain, mirrored, member("c", 1, json!({}))]),
         ["a: Keep", "b: Edited", "c: Redundant with a"]
     );

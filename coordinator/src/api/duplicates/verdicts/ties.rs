@@ -19,10 +19,12 @@ pub(super) fn mark_for_review(verdicts: &mut [(&Candidate<'_>, DuplicateImage)])
     // The representative is the image with which all other members of the group were compared. An image that outranks
     // it does so for a reason, such as its metadata.
     let is_representative = best.membership.relation.is_none();
-    // A redundant copy is only safe to delete if its replacement is kept.
-    let replaces_a_copy = others
-        .iter()
-        .any(|(_, image)| image.verdict() == Verdict::Redundant && image.preferred_id == best_image.id);
+    // A redundant copy is only safe to delete if its replacement is kept. An image that is suggested instead of a
+    // smaller copy stays the suggestion too.
+    let replaces_a_copy = others.iter().any(|(_, image)| {
+        let is_replaced = image.verdict() == Verdict::Redundant || image.reason() == KeepReason::MorePixels;
+        is_replaced && image.preferred_id == best_image.id
+    });
     if !is_representative || replaces_a_copy || best.decision == Decision::Kept {
         return;
     }
