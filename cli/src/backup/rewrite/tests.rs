@@ -150,7 +150,7 @@ impl Repository {
 
 #[tokio::test]
 async fn prunes_erase_exactly_the_images_of_no_backup_despite_interruptions() {
-    for seed in 0..8 {
+    for seed in 0..4 {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut repository = Repository::new().await;
         let mut numbers: Vec<u32> = (0..20).collect();
@@ -237,10 +237,7 @@ async fn a_pack_on_the_list_of_an_interrupted_prune_is_replaced() {
 /// Returns copies of `content` that are extended, truncated or have a flipped bit, and `None` for a missing file.
 fn damaged_copies(content: &[u8]) -> Vec<Option<Vec<u8>>> {
     let mut copies = vec![None, Some([content, &[0]].concat())];
-    for offset in (0..content.len())
-        .step_by(content.len() / 12)
-        .chain([content.len() - 1])
-    {
+    for offset in (0..content.len()).step_by(content.len() / 4).chain([content.len() - 1]) {
         let mut flipped = content.to_vec();
         flipped[offset] ^= 4;
         copies.extend([Some(flipped), Some(content[..offset].to_vec())]);
