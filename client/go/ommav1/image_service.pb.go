@@ -1291,7 +1291,8 @@ type BatchGetImagesRequest struct {
 	SessionTokens      []*SessionToken `protobuf:"bytes,5,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	IncludeThumbnail   bool            `protobuf:"varint,6,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
 	IncludeRenameToken bool            `protobuf:"varint,7,opt,name=include_rename_token,json=includeRenameToken,proto3" json:"include_rename_token,omitempty"`
-	// Also returns what is remembered of missing and expired images: see Image.absence.
+	// Also returns what is remembered of missing and expired images: see Image.absence. The response is meant for
+	// writing images back, so it already shows the effect of unfinished updates and deletes by filter.
 	IncludeAbsent bool `protobuf:"varint,8,opt,name=include_absent,json=includeAbsent,proto3" json:"include_absent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2468,6 +2468,9 @@ pub struct AbsentImage {
     /// Tombstone.external_version is set.
     #[prost(bool, tag = "4")]
     pub has_external_version: bool,
+    /// See StoredRecord.last_job_id.
+    #[prost(uint64, tag = "5")]
+    pub last_job_id: u64,
 }
 impl ::prost::Name for AbsentImage {
     const NAME: &'static str = "AbsentImage";
@@ -3436,6 +3439,9 @@ pub struct JobWrite {
     /// The jobs whose counts the group no longer needs.
     #[prost(uint64, repeated, tag = "3")]
     pub forgotten_job_ids: ::prost::alloc::vec::Vec<u64>,
+    /// When the job was accepted, in microseconds since 1970. An image that has expired since then is still updated.
+    #[prost(int64, optional, tag = "4")]
+    pub create_micros: ::core::option::Option<i64>,
 }
 impl ::prost::Name for JobWrite {
     const NAME: &'static str = "JobWrite";

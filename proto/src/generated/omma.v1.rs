@@ -11079,7 +11079,8 @@ pub struct BatchGetImagesRequest {
     pub include_thumbnail: bool,
     #[prost(bool, tag = "7")]
     pub include_rename_token: bool,
-    /// Also returns what is remembered of missing and expired images: see Image.absence.
+    /// Also returns what is remembered of missing and expired images: see Image.absence. The response is meant for
+    /// writing images back, so it already shows the effect of unfinished updates and deletes by filter.
     #[prost(bool, tag = "8")]
     pub include_absent: bool,
 }

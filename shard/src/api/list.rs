@@ -18,6 +18,7 @@ use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
 use crate::images::slots::slot_set;
 use crate::images::{CountOptions, Expiry, ListOptions};
+use crate::jobs::JobPreview;
 use crate::runtime::blocking;
 
 impl ShardApi {
@@ -30,7 +31,12 @@ impl ShardApi {
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
-        blocking(move || read.get(request)).await
+        let preview = if request.include_absent {
+            JobPreview::new(&self.node, &read.state, read.header.collection_uid, deadline).await?
+        } else {
+            JobPreview::default()
+        };
+        blocking(move || read.get(request, &preview)).await
     }
 
     pub(super) async fn list(
@@ -59,7 +65,7 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
+    fn get(&self, request: GetImagesRequest, preview: &JobPreview) -> BudgetedResult<GetImagesResponse> {
         let snapshot = self.state.collection_snapshot(self.header.collection_uid)?;
         let expiry = Expiry::from_header(&self.header);
         let sender_schema = stored::from_header(&self.header);
@@ -72,7 +78,10 @@ impl GroupRead {
                 Ok(None) if request.include_absent => snapshot.get_absent(id, &request.field_ids, expiry.as_ref()),
                 image => image,
             };
-            if let Some(image) = image.map_err(|error| self.to_api_error(error))? {
+            let Some(image) = image.map_err(|error| self.to_api_error(error))? else {
+                continue;
+            };
+            if let Some(image) = preview.apply(&snapshot, image, &request.field_ids)? {
                 budget.reserve(&image)?;
                 images.push(image);
             }

@@ -19,6 +19,7 @@ use tokio::sync::Semaphore;
 
 use crate::admission::Admission;
 use crate::images::Expiry;
+use crate::jobs::is_being_updated;
 use crate::metadata::{MetadataStateMachine, feature_level};
 use crate::replicas::{LocalReplica, Replicas};
 use crate::runtime::blocking;
@@ -90,13 +91,15 @@ async fn sweep(
     }
 }
 
-/// Returns the UID and the expiry attribute of each collection whose images expire.
+/// Returns the UID and the expiry attribute of each collection whose images expire. A collection is left out while an
+/// update by filter that may extend their lifetime has not reached all of them.
 fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
     metadata
         .collections
         .iter()
         .filter_map(|entry| entry.collection.as_ref())
         .filter(|collection| !collection.expiry_attribute.is_empty())
+        .filter(|collection| !is_being_updated(metadata, collection.uid, &collection.expiry_attribute))
         .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
         .collect()
 }

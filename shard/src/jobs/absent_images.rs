@@ -5,9 +5,8 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::schema::image::timestamp_to_micros;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ExpireTombstones, JobEntry, Tombstone};
+use omma_proto::internal::v1::{ExpireTombstones, Tombstone, UpsertRecord};
 
 use super::filter_job::FilterJob;
 use super::{JobStep, PROPOSAL_TIMEOUT};
@@ -15,20 +14,14 @@ use crate::group::state_machine::StateError;
 use crate::replicas::propose::build_upsert;
 use crate::runtime::blocking;
 
-/// How far the clock that dates a tombstone may be ahead of the one that dates a job.
-const CLOCK_TOLERANCE_MICROS: i64 = 5_000_000;
-
 impl JobStep<'_> {
     /// Applies `job` to the absent images that match its filter. The job must be done with all stored images, because
     /// they could still become absent.
-    pub(super) async fn apply_to_absent_images(&mut self, entry: &JobEntry, job: &FilterJob) -> Result<(), ApiError> {
+    pub(super) async fn apply_to_absent_images(&mut self, job: &FilterJob) -> Result<(), ApiError> {
         let uid = self.uid;
-        // The request that makes an image go missing applies the earlier jobs first, like any other write.
-        let latest_micros = entry.create_time.map_or(i64::MAX, timestamp_to_micros);
-        let precedes_job = move |tombstone: &Tombstone| {
-            tombstone.image.as_ref().is_some_and(|image| image.is_expired)
-                || tombstone.create_micros - CLOCK_TOLERANCE_MICROS <= latest_micros
-        };
+        let job_id = job.id;
+        let precedes_job =
+            move |tombstone: &Tombstone| tombstone.image.as_ref().is_some_and(|image| image.last_job_id < job_id);
 
         let mut next_key = Some(0);
         while let Some(first_key) = next_key {
@@ -45,7 +38,11 @@ impl JobStep<'_> {
                 let command = match update {
                     Some(update) => {
                         let to_write = |tombstone| snapshot.update_missing_image(tombstone, &update, limits);
-                        let writes: Vec<_> = tombstones.filter_map(to_write).collect();
+                        let move_past_job = |write| UpsertRecord {
+                            last_job_id: Some(job_id),
+                            ..write
+                        };
+                        let writes: Vec<_> = tombstones.filter_map(to_write).map(move_past_job).collect();
                         (!writes.is_empty()).then(|| Command::Upsert(build_upsert(&header, writes)))
                     }
                     None => forget_command(tombstones),

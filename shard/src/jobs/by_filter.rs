@@ -48,7 +48,7 @@ impl JobStep<'_> {
             self.progress.cursor = images.get(processed_count).map_or(last_doc, |(doc, _)| doc - 1);
             self.progress.remaining_count -= processed_count as u64;
             if self.progress.remaining_count == 0 {
-                self.apply_to_absent_images(entry, &job).await?;
+                self.apply_to_absent_images(&job).await?;
             }
             self.progress.finished = self.progress.remaining_count == 0;
             if self.progress.finished {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use omma_common::schema::image::timestamp_to_micros;
 use omma_proto::internal::v1::{JobCount, JobEntry, JobWrite, Metadata};
 use omma_proto::v1::JobState;
 
@@ -39,8 +40,10 @@ pub(super) fn stored_counts(replica: &LocalReplica, job: &JobEntry) -> Vec<JobCo
 
 /// Returns what a command must carry to be counted for the job `job_id` of the collection `uid`.
 pub(super) fn job_write(metadata: &Metadata, replica: &LocalReplica, uid: u64, job_id: u64) -> JobWrite {
+    let job = metadata.jobs.iter().find(|job| job.id == job_id);
     JobWrite {
         job_id,
+        create_micros: job.and_then(|job| job.create_time).map(timestamp_to_micros),
         group_id: replica.raft.group(),
         forgotten_job_ids: forgettable_job_ids(metadata, &collection_counts(replica, uid)),
     }

@@ -32,7 +32,7 @@ const MAX_VALUES_PER_COMMAND: usize = 4096;
 
 /// An unfinished update or deletion by filter.
 pub(super) struct FilterJob {
-    id: u64,
+    pub(super) id: u64,
     /// The UID of the job's collection.
     uid: u64,
     pub(super) filter: Arc<Filter>,

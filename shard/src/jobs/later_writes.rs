@@ -72,8 +72,15 @@ pub(crate) async fn order_deletion(
 ) -> Result<GroupRequestHeader, ApiError> {
     let earlier_jobs = EarlierJobs::find(node, replica, &header, deadline).await?;
     if !earlier_jobs.unfinished.is_empty() {
+        // An image that goes missing is not replaced, so a stopped deletion must not take effect on it.
+        let mode = if delete.as_missing {
+            UpsertMode::Update
+        } else {
+            UpsertMode::Unspecified
+        };
         let to_write = |id: &String| UpsertRecord {
             id: id.clone(),
+            mode: mode.into(),
             expected_etag: delete.expected_etags.get(id).cloned(),
             external_version: delete.external_versions.get(id).copied(),
             ..UpsertRecord::default()
@@ -137,17 +144,7 @@ impl<'a> EarlierJobs<'a> {
     ) -> Result<Self, ApiError> {
         let uid = header.collection_uid;
         let mut last_id = replica.state.collection(uid).as_deref().map_or(0, last_job_id);
-        let metadata = match last_id {
-            0 => node.cluster.metadata.current(),
-            _ => wait_for_job(node, last_id, deadline).await?,
-        };
-        let is_unfinished = |job: &&JobEntry| job.collection_uid == uid && has_filter(job) && !has_ended(job);
-        let jobs = if is_upgraded(&metadata) {
-            &metadata.jobs[..]
-        } else {
-            &[]
-        };
-        let unfinished: Vec<_> = jobs.iter().filter(is_unfinished).cloned().collect();
+        let unfinished = unfinished_jobs(node, uid, last_id, deadline).await?;
 
         if let Some(newest) = unfinished.last().filter(|job| job.id > last_id) {
             FilterJob::decode(newest)?
@@ -307,6 +304,25 @@ fn tracked_etag(write: &UpsertRecord) -> String {
     let keeps_other_attributes = write.update.as_ref().is_some_and(|update| !update.remove_others);
     let etag = write.expected_etag.clone().filter(|_| keeps_other_attributes);
     etag.unwrap_or_default()
+}
+
+/// Returns the unfinished updates and deletions by filter of the collection `uid`, oldest first. `last_id` is the newest
+/// job that the shard group knows.
+pub(super) async fn unfinished_jobs(
+    node: &Node,
+    uid: u64,
+    last_id: u64,
+    deadline: Deadline,
+) -> Result<Vec<JobEntry>, ApiError> {
+    let metadata = match last_id {
+        0 => node.cluster.metadata.current(),
+        _ => wait_for_job(node, last_id, deadline).await?,
+    };
+    if !is_upgraded(&metadata) {
+        return Ok(Vec::new());
+    }
+    let is_unfinished = |job: &&JobEntry| job.collection_uid == uid && has_filter(job) && !has_ended(job);
+    Ok(metadata.jobs.iter().filter(is_unfinished).cloned().collect())
 }
 
 /// Waits until this node's metadata is recent enough to have the job `job_id`, and allows its commands.

@@ -217,9 +217,10 @@ impl EvaluationInputs {
         let snapshot = state.collection_snapshot(self.header.collection_uid)?;
         let schema = stored::from_header(&self.header);
         let condition_schema = schema_for_conditions(&self.header);
+        let job_micros = upsert.job.as_ref().and_then(|job| job.create_micros);
         let expiry = Expiry {
             attribute: upsert.expiry_attribute.clone(),
-            cutoff: micros_to_timestamp(upsert.write_micros),
+            cutoff: micros_to_timestamp(job_micros.unwrap_or(upsert.write_micros)),
         };
         let all_fields: Vec<_> = schema.fields.keys().copied().collect();
         // An attribute update only has to read the filterable fields, plus the embeddings if there are subscriptions.

@@ -1,14 +1,17 @@
 //! Images whose files are missing, and images that have expired, are remembered through resharding and backups, and
 //! follow deletes and updates by filter.
 
+use std::time::SystemTime;
+
 use anyhow::{Result, ensure};
-use omma_client::attributes::{string, strings};
-use omma_client::{ReadOptions, image_from_content};
-use omma_proto::v1::{BoundingBox, NewImage};
+use omma_client::attributes::{string, strings, timestamp};
+use omma_client::{ReadOptions, attribute_update, filter, image_from_content};
+use omma_proto::v1::{BoundingBox, NewImage, UpdateMatchingImagesRequest};
 use tokio::time::{Duration, sleep, timeout};
 
 use super::{TIMEOUT, store};
 use crate::home::Home;
+use crate::jobs::gate::hold_jobs;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn absent_images_survive_resharding_and_a_restore_unless_they_are_deleted() -> Result<()> {
@@ -71,5 +74,97 @@ async fn absent_images_survive_resharding_and_a_restore_unless_they_are_deleted(
         );
         ensure!(images[0].file_attributes.get("boxes") == Some(&strings(["0.25,0.25,0.5,0.5"])));
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_that_move_while_jobs_are_unfinished_are_ordered_after_the_jobs() -> Result<()> {
+    let home = Home::start("absent_images_and_jobs").await?;
+    let omma = home.client().await?;
+    let rename = |from: &str, to: &str| std::fs::rename(home.folder.join(from), home.folder.join(to));
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_success("update -c photos --all --set owner=old", "")?;
+    home.expect_success("update -c photos 1.jpg --set owner=ada", "")?;
+    rename("pictures/0.jpg", "0.jpg")?;
+    rename("pictures/1.jpg", "1.jpg")?;
+    home.expect_success("index pictures --prune=most", "")?;
+
+    let gate = hold_jobs(&omma, "photos").await?;
+    omma.start_deletion("photos", filter::parse("owner = 'ada'")?).await?;
+    let update = UpdateMatchingImagesRequest {
+        collection: "photos".into(),
+        all_images: true,
+        set: [("owner".into(), string("new"))].into(),
+        ..Default::default()
+    };
+    let last_job = omma.start_update(update).await?.job_id;
+
+    // Two files return, one is renamed, and one goes missing after a later write.
+    home.expect_success("update -c photos 3.jpg --set owner=later", "")?;
+    rename("0.jpg", "pictures/0.jpg")?;
+    rename("1.jpg", "pictures/1.jpg")?;
+    rename("pictures/2.jpg", "pictures/renamed.jpg")?;
+    rename("pictures/3.jpg", "3.jpg")?;
+    home.expect_success("index pictures --prune=most", "")?;
+    omma.cancel_job(gate).await?;
+    omma.wait_for_job(last_job, |_| {}).await?;
+    rename("3.jpg", "pictures/3.jpg")?;
+    home.expect_success("index pictures --prune=most", "")?;
+
+    let ids = ["0.jpg", "1.jpg", "2.jpg", "renamed.jpg", "3.jpg"].map(String::from);
+    let images = omma
+        .batch_get_images("photos", ids.into(), &ReadOptions::default())
+        .await?;
+    let owners: Vec<_> = images
+        .iter()
+        .map(|image| (image.id.as_str(), image.attributes.get("owner").cloned()))
+        .collect();
+    let expected = [
+        ("0.jpg", Some(string("new"))),
+        ("1.jpg", None),
+        ("renamed.jpg", Some(string("new"))),
+        ("3.jpg", Some(string("later"))),
+    ];
+    assert_eq!(owners, expected);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_does_not_expire_if_a_job_that_keeps_it_was_accepted_in_time() -> Result<()> {
+    let home = Home::start("expiry_and_jobs").await?;
+    let omma = home.client().await?;
+    for collection in ["kept", "control"] {
+        home.expect_success(
+            &format!("collection create -c {collection} --expiry-attribute until"),
+            "",
+        )?;
+        home.expect_success(&format!("index pictures -c {collection}"), "6 new")?;
+    }
+    let gate = hold_jobs(&omma, "kept").await?;
+
+    let until = timestamp((SystemTime::now() + Duration::from_secs(10)).into());
+    let expire = || vec![attribute_update("0.jpg", [("until", until.clone())])];
+    omma.update_attributes("kept", expire()).await?.remove(0).result?;
+    let keep = UpdateMatchingImagesRequest {
+        collection: "kept".into(),
+        all_images: true,
+        remove: vec!["until".into()],
+        ..Default::default()
+    };
+    let job_id = omma.start_update(keep).await?.job_id;
+    omma.update_attributes("control", expire()).await?.remove(0).result?;
+
+    let sweep = async {
+        while omma.get_collection("control").await?.image_count() == 6 {
+            sleep(Duration::from_millis(100)).await;
+        }
+        anyhow::Ok(())
+    };
+    timeout(TIMEOUT, sweep).await??;
+    omma.cancel_job(gate).await?;
+    omma.wait_for_job(job_id, |_| {}).await?;
+
+    let image = omma.get_image("kept", "0.jpg", &ReadOptions::default()).await?;
+    ensure!(image.attributes.is_empty(), "{image:?}");
     Ok(())
 }

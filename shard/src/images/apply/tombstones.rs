@@ -10,7 +10,7 @@ use crate::group::state_machine::StateError;
 use crate::images::store::absent;
 use crate::images::store::keys::{self, MAX_RECORDS_PER_COMMAND, Version};
 use crate::images::store::tombstones::{external_version_of, remove_tombstone, tombstone_bytes, write_tombstone};
-use crate::images::{Document, schema_of};
+use crate::images::{Document, last_job_id, schema_of};
 
 impl PendingChanges<'_> {
     /// Removes the tombstones, and forgets the absent images, that the leader has selected.
@@ -145,8 +145,10 @@ impl CollectionWriter<'_, '_> {
             content_digest: record.content_digest.clone(),
             values: record.values.clone(),
             is_expired: record.is_expired,
+            last_job_id: record.last_job_id.unwrap_or(last_job_id(self.collection)),
             ..AbsentImage::default()
         });
+        self.raise_last_job_id(record.last_job_id.unwrap_or_default());
         self.set_tombstone(version, &record.id, record.external_version, image, create_micros)
     }
 

@@ -87,7 +87,7 @@ impl PendingChanges<'_> {
         let mut outcome = ImageOutcome::default();
         let expiry = Expiry {
             attribute: expiry_attribute,
-            cutoff: micros_to_timestamp(write_micros),
+            cutoff: micros_to_timestamp(job.as_ref().and_then(|job| job.create_micros).unwrap_or(write_micros)),
         };
         for (position, write) in writes.into_iter().enumerate() {
             let version = keys::version(log_index, position);

@@ -4,8 +4,9 @@ use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use omma_common::schema::inheritance::ImageBeforeWrite;
+use omma_common::schema::stored;
 use omma_common::schema::update::apply_update;
-use omma_common::schema::values;
+use omma_common::schema::values::{self, Values};
 use omma_common::slot::{SlotSet, slot_of};
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, StoredRecord, Tombstone, UpsertRecord};
@@ -56,6 +57,17 @@ impl ReadSnapshot {
             absence: absence.into(),
             ..GroupImage::default()
         }))
+    }
+
+    /// Returns the last job that the stored or missing image `id` has passed, and the values that a filter can test.
+    pub(crate) fn find_job_input(&self, id: &str) -> Result<Option<(u64, Values)>, StateError> {
+        let fields = stored::filterable_field_ids(schema_of(self.collection()));
+        if let Some(document) = self.find_document(id, fields)? {
+            return Ok(Some((document.record.last_job_id, document.values)));
+        }
+        let image = self.images().find_tombstone(id)?.and_then(|tombstone| tombstone.image);
+        let missing = image.filter(|image| !image.is_expired);
+        Ok(missing.map(|image| (image.last_job_id, image.values)))
     }
 
     /// Returns a command that forgets the first images that went missing before `cutoff_micros` (Unix time).

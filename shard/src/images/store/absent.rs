@@ -48,6 +48,7 @@ fn remember(document: &Document, values: Values) -> Option<AbsentImage> {
     (!content_digest.is_empty()).then(|| AbsentImage {
         content_digest,
         values,
+        last_job_id: document.record.last_job_id,
         ..AbsentImage::default()
     })
 }

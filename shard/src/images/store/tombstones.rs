@@ -36,6 +36,7 @@ pub(in crate::images) fn external_version_of(tombstone: &Tombstone) -> Option<u6
 /// Converts a tombstone to a write that restores it.
 pub(in crate::images) fn tombstone_record(schema: &StoredSchema, tombstone: Tombstone) -> UpsertRecord {
     let external_version = external_version_of(&tombstone);
+    let last_job_id = tombstone.image.as_ref().map(|image| image.last_job_id);
     let image = tombstone.image.unwrap_or_default();
     UpsertRecord {
         id: tombstone.id,
@@ -46,6 +47,7 @@ pub(in crate::images) fn tombstone_record(schema: &StoredSchema, tombstone: Tomb
         is_expired: image.is_expired,
         create_micros: tombstone.create_micros,
         is_tombstone: true,
+        last_job_id,
         ..UpsertRecord::default()
     }
 }

@@ -66,7 +66,7 @@ impl Group {
             job: Some(JobWrite {
                 job_id,
                 group_id: self.id,
-                forgotten_job_ids: Vec::new(),
+                ..JobWrite::default()
             }),
             ..UpsertRecords::default()
         }));
