@@ -38,7 +38,11 @@ impl Cluster {
             Some(Command::CompleteRecovery(recovery)) => self.check_in_recovery(recovery.generation)?,
             _ => self.check_not_recovering()?,
         }
-        if matches!(command.command, Some(Command::RequestErasure(_))) {
+        // Older nodes would not order later writes after a job by filter, so it would overwrite or delete them.
+        if matches!(
+            command.command,
+            Some(Command::RequestErasure(_) | Command::StartDeletion(_) | Command::StartUpdate(_))
+        ) {
             feature_level::require_upgraded(&self.metadata.current())?;
         }
 

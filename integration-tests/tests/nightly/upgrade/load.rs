@@ -287,16 +287,13 @@ impl Client {
                 set: [("value".to_owned(), integer(value))].into(),
                 ..Default::default()
             };
-            self.finish_job(self.omma.start_update(update).await.map(|job| job.job_id))
+            // A cluster with two versions rejects jobs with a retryable error.
+            let patient = self.omma.clone().with_unlimited_retries(TIMEOUT);
+            self.finish_job(patient.start_update(update).await.map(|job| job.job_id))
                 .await?;
             let unwanted = filter::equals(&self.name, boolean(false));
-            self.finish_job(
-                self.omma
-                    .start_deletion(COLLECTION, unwanted)
-                    .await
-                    .map(|job| job.job_id),
-            )
-            .await?;
+            self.finish_job(patient.start_deletion(COLLECTION, unwanted).await.map(|job| job.job_id))
+                .await?;
             self.check(&model).await.context("after the jobs")?;
             self.shared.jobs.fetch_add(2, Ordering::Relaxed);
         }

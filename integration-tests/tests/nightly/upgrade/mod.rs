@@ -40,7 +40,7 @@ const STAGE: Counts = Counts {
     searches: 100,
     jobs: 6,
 };
-/// While the shard nodes have different versions, jobs by filter are accepted, but may wait for the end of the upgrade.
+/// While the shard nodes have different versions, jobs by filter may have to wait for the end of the upgrade.
 const MIXED_STAGE: Counts = Counts { jobs: 0, ..STAGE };
 /// Enough to change some images, and to leave others as they are.
 const FEW_WRITES: Counts = Counts {
