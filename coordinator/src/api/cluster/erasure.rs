@@ -6,6 +6,7 @@ use omma_proto::internal::v1::{GetNodeStatusResponse, Node, RequestErasure};
 use omma_proto::v1::{self as pb, NodeState};
 
 use super::status::fetch_node_statuses;
+use crate::api::collections::map_upkeep;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::generic_rejection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
@@ -16,6 +17,7 @@ pub(crate) async fn start(
     request: pb::EraseDeletedDataRequest,
 ) -> Result<pb::EraseDeletedDataResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;
+    map_upkeep::update_all(&context).await?;
     let command = Command::RequestErasure(RequestErasure {});
     let outcome = propose(&context, Some(&idempotency_key), command).await?;
     outcome.map_err(generic_rejection_error)?;

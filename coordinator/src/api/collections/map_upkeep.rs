@@ -77,6 +77,31 @@ pub(crate) async fn run(coordinator: &Arc<Coordinator>) {
     }
 }
 
+/// Removes the images that have been deleted so far from all maps.
+pub(crate) async fn update_all(context: &Context) -> Result<(), ApiError> {
+    let cluster_map = context.cluster().fresh_map(context.deadline).await?;
+    for collection in cluster_map.collections.values().filter(|_| cluster_map.is_upgraded()) {
+        let reader = GroupReader {
+            context,
+            collection,
+            read_consistency: &ReadConsistency::linearizable(),
+        };
+        let fields: Vec<_> = computed_maps(collection).collect();
+        for field in fields {
+            if let Err(error) = verify_or_replace(reader, field).await
+                && !is_gone(&error)
+            {
+                return Err(error);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_gone(error: &ApiError) -> bool {
+    matches!(error.reason, Reason::CollectionNotFound | Reason::FieldNotFound)
+}
+
 /// Returns the map fields whose layouts the cluster has made from the collection's images. During a restore, there
 /// are none, because the images that have not arrived yet would count as deleted.
 fn computed_maps(collection: &Collection) -> impl Iterator<Item = FieldView<'_>> {
@@ -121,8 +146,7 @@ async fn check(
 fn log_failure(collection: &Collection, field: FieldView<'_>, error: &ApiError) {
     let collection = collection.entry.name.as_str();
     let field = field.name.as_str();
-    let is_gone = matches!(error.reason, Reason::CollectionNotFound | Reason::FieldNotFound);
-    if is_gone || is_transient(error) {
+    if is_gone(error) || is_transient(error) {
         tracing::debug!(collection, field, %error, "cannot check a map for deleted images yet");
     } else {
         tracing::warn!(collection, field, %error, "cannot check a map for deleted images");

@@ -146,6 +146,14 @@ async fn a_map_forgets_deleted_images_even_on_a_node_that_was_down() -> Result<(
 
     cluster.restart(2)?;
     wait_for_files(&cluster, &["map", "supplied"]).await?;
+
+    // An erasure does not wait for the periodic check.
+    let layout = read_weights(&client, "map").await?.data;
+    let landmarks = images_of(seed, 1, 0).into_iter().map(|image| image.id).collect();
+    omma.delete_images(COLLECTION, landmarks).await?;
+    omma.erase_deleted_data().await?;
+    ensure!(read_weights(&client, "map").await?.data != layout);
+
     omma.drop_field(COLLECTION, "map").await?;
     wait_for_files(&cluster, &["supplied"]).await
 }
