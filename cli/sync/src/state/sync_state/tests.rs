@@ -181,6 +181,21 @@ fn version_3_opens_and_its_images_may_have_expired() {
 }
 
 #[test]
+fn version_4_opens() {
+    let digest = blake3::hash(b"1");
+    let lines = format!(
+        "omma indexed 4\n01ff\nprefix \nfolder /photos\nvideo 5 7 1 0 a.mp4\n5 7 {digest} a.mp4#t=0.0\n\
+         5> 7~ {digest}! b c.jpg\npruned 9 5 7 {digest} gone away.jpg\n"
+    );
+    let saved = parse(&format!("{lines}checksum {}\n", blake3::hash(lines.as_bytes()))).unwrap();
+
+    assert_eq!((&saved.collection_digest[..], saved.indexed.len()), (&[1, 255][..], 2));
+    assert!(saved.is_renamed("b c.jpg") && saved.may_have_expired("b c.jpg", &digest));
+    assert_eq!(saved.parts_by_container()["a.mp4"].len(), 1);
+    assert_eq!(saved.pruned["gone away.jpg"].file.digest, digest);
+}
+
+#[test]
 fn pruned_files_are_kept_in_private_for_as_long_as_the_server_remembers_them() {
     use std::os::unix::fs::PermissionsExt;
 
