@@ -18,7 +18,7 @@ use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::layout::{BackupId, LOCKS};
-use super::manifest::{self, FORMAT_VERSION};
+use super::manifest::{self, OLDEST_FORMAT_VERSION};
 use crate::exit::CliError;
 use crate::output::print_note;
 use crate::store::Store;
@@ -159,7 +159,7 @@ struct DeletionList {
 pub(super) async fn write_deletion_list(store: &Store, files: BTreeSet<String>) -> Result<String, CliError> {
     let path = format!("{LOCKS}/{}.prune", BackupId::now());
     let list = DeletionList {
-        format: FORMAT_VERSION,
+        format: OLDEST_FORMAT_VERSION,
         files,
     };
     manifest::write(store, &path, &list).await?;

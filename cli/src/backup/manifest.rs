@@ -15,8 +15,10 @@ use super::selection::Selection;
 use crate::exit::CliError;
 use crate::store::Store;
 
-/// The version of the backup format. Manifests with any other version are rejected.
-pub(super) const FORMAT_VERSION: u32 = 5;
+/// The version of the backup format. Version 6 adds collection settings, and the tombstones of absent images.
+pub(super) const FORMAT_VERSION: u32 = 6;
+/// The oldest version that can be read. Locks have not changed since, so they are still written in it.
+pub(super) const OLDEST_FORMAT_VERSION: u32 = 5;
 
 /// The maximum size of a manifest, which is enough for several million packs.
 const MAX_MANIFEST_BYTES: u64 = 1 << 30;
@@ -141,9 +143,10 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
         .map_err(describe_error)?
         .format
     {
-        FORMAT_VERSION => serde_json::from_str(json).map_err(describe_error),
+        OLDEST_FORMAT_VERSION..=FORMAT_VERSION => serde_json::from_str(json).map_err(describe_error),
         other => Err(format!(
-            "has format {other}, and this version reads only {FORMAT_VERSION}: use the version of Omma that made it"
+            "has format {other}, and this version reads only {OLDEST_FORMAT_VERSION} to {FORMAT_VERSION}: use the version \
+             of Omma that made it"
         )),
     }
 }
@@ -183,7 +186,7 @@ mod tests {
 
     #[test]
     fn other_formats_are_rejected() {
-        for format in [FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
+        for format in [OLDEST_FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
             let problem = decode::<BackupManifest>(&encode(&json!({ "format": format, "collection": "a" })).unwrap())
                 .unwrap_err();
             assert!(problem.contains(&format!("has format {format}")), "{problem}");
