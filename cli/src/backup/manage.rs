@@ -9,6 +9,7 @@ use serde_json::json;
 use super::layout::BackupId;
 use super::pack::PackChecker;
 use super::prune::{self, Removal, Retention};
+use super::summary::describe_incomplete_prune;
 use super::{locks, repository, verify};
 use crate::exit::CliError;
 use crate::output::{Output, print_note};
@@ -168,9 +169,9 @@ async fn remove_unused_data(output: Output, store: &Store, deleted: &[BackupId])
     } = prune::remove_unused_data(store).await?;
     let backups = format_count(deleted.len() as u64, "backup", "backups");
     let remainder = if is_complete {
-        ""
+        String::new()
     } else {
-        " Images of deleted backups may remain until the next prune."
+        format!("\n{}", describe_incomplete_prune(&store.location))
     };
     output.print_result(
         || json!({ "deleted_backups": deleted, "freed_bytes": freed_bytes, "complete": is_complete }),

@@ -12,6 +12,7 @@ mod manage;
 mod manifest;
 mod pack;
 mod packer;
+mod privacy;
 mod prune;
 mod read;
 mod repack;
@@ -35,7 +36,6 @@ use manage::{RepositoryCommand, parse_keep};
 use pack::PackChecker;
 use prune::Retention;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
-use rustix::fs::Mode;
 use summary::Summary;
 
 use crate::args::CollectionArg;
@@ -68,18 +68,14 @@ pub(crate) struct BackupArgs {
     full: bool,
 }
 
-/// Denies other users access to all files and folders that this process creates.
-fn make_new_files_private() {
-    rustix::process::umask(Mode::RWXG | Mode::RWXO);
-}
-
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
-    make_new_files_private();
+    privacy::make_new_files_private();
     if let Some(command) = args.command {
         return manage::run(context.output, command).await;
     }
     let location = args.to.ok_or_else(|| CliError::Usage("--to is required".into()))?;
     let store = &repository::open(&location, AccessMode::Writing).await?;
+    privacy::make_existing_files_private(&store.location);
     let omma = &context.connect().await?;
 
     let id = &BackupId::now();
@@ -102,17 +98,21 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
     };
     let finished = lock.hold_during(Box::pin(work)).await?;
 
-    // The backup is reported even if older ones cannot be deleted.
-    let Summary { json, text } = Summary::from_backup(&store.location, id, &finished);
-    let print_result = context.output.print_result(|| json, || text);
+    let mut summary = Summary::from_backup(&store.location, id, &finished);
+    let mut prune_result = Ok(());
     if let Some(keep) = args.keep {
         let retention = Retention {
             keep,
             origin: Some(&finished.manifest.origin),
             until: id,
         };
-        retention.apply(store, checker).await?;
-        prune::remove_unused_data(store).await?;
+        // A prune that yields to another command is no failure, because scheduled backups may overlap.
+        let pruning = retention.prune_after_backup(store, checker).await;
+        summary.add_pruning(&store.location, pruning.as_ref().ok());
+        prune_result = pruning.map(drop);
     }
-    print_result
+
+    // The backup is reported even if older ones cannot be deleted.
+    let print_result = context.output.print_result(|| summary.json, || summary.text);
+    prune_result.and(print_result)
 }

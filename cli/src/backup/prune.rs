@@ -70,6 +70,44 @@ impl Retention<'_> {
         }
         Ok(expired)
     }
+
+    /// Prunes the repository after the backup `until` was made, and finds out what remains.
+    pub(super) async fn prune_after_backup(&self, store: &Store, checker: &PackChecker) -> Result<Pruning, CliError> {
+        self.apply(store, checker).await?;
+        let is_complete = remove_unused_data(store).await?.is_complete;
+
+        // List them last, to include backups that have finished in the meantime.
+        let catalog = repository::read_catalog(store, repository::list_ids(store).await?).await?;
+        let mut other_backups = self.select_others(&catalog.backups);
+        other_backups.extend(catalog.damaged.into_keys());
+        other_backups.sort_unstable();
+        Ok(Pruning {
+            is_complete,
+            other_backups,
+        })
+    }
+
+    /// Returns all backups except for `until` and its predecessors that are meant to be kept, oldest first.
+    fn select_others(&self, backups: &BTreeMap<BackupId, BackupManifest>) -> Vec<BackupId> {
+        let predecessors = backups
+            .iter()
+            .rev()
+            .filter(|(id, backup)| *id < self.until && self.origin == Some(&backup.origin))
+            .map(|(id, _)| id);
+        let kept: BTreeSet<_> = std::iter::once(self.until)
+            .chain(predecessors)
+            .take(self.keep.get())
+            .collect();
+        backups.keys().filter(|id| !kept.contains(id)).cloned().collect()
+    }
+}
+
+/// The result of [`Retention::prune_after_backup`].
+pub(super) struct Pruning {
+    /// Whether nothing is left to the next prune.
+    pub(super) is_complete: bool,
+    /// The backups that remain besides those that `--keep` asks for, such as those of other origins. Oldest first.
+    pub(super) other_backups: Vec<BackupId>,
 }
 
 async fn check_intact(store: &Store, checker: &PackChecker, ids: Vec<BackupId>) -> Result<(), CliError> {

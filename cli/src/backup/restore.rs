@@ -56,7 +56,7 @@ struct RestoreFlags {
 }
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
-    super::make_new_files_private();
+    super::privacy::make_new_files_private();
     let store = repository::open(&args.from, AccessMode::Reading).await?;
     let ids = repository::select_ids(&store, args.backup.as_ref()).await?;
     let id = match &args.backup {

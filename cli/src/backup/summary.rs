@@ -5,8 +5,12 @@ use serde_json::json;
 use super::create::FinishedBackup;
 use super::layout::BackupId;
 use super::manifest::CollectionManifest;
+use super::prune::Pruning;
 use crate::store::StoreLocation;
 use crate::text::{format_count, format_size};
+
+/// The most backups that the text output names.
+const MAX_NAMED_BACKUPS: usize = 10;
 
 /// The result of a backup or restore, in both output formats.
 pub(super) struct Summary {
@@ -35,6 +39,24 @@ impl Summary {
             format_size(added_bytes)
         );
         Self { json, text }
+    }
+
+    /// Adds what the prune after a backup has left behind. `pruning` is `None` if the prune has failed.
+    pub(super) fn add_pruning(&mut self, location: &StoreLocation, pruning: Option<&Pruning>) {
+        self.json["pruning"] = json!({
+            "complete": pruning.is_some_and(|pruning| pruning.is_complete),
+            "other_backups": pruning.map(|pruning| &pruning.other_backups),
+        });
+        let Some(pruning) = pruning else {
+            self.text += "\nPruning has failed, so deleted images remain in the repository.";
+            return;
+        };
+        if !pruning.is_complete {
+            self.text += &format!("\n{}", describe_incomplete_prune(location));
+        }
+        if !pruning.other_backups.is_empty() {
+            self.text += &format!("\n{}", describe_other_backups(location, &pruning.other_backups));
+        }
     }
 
     fn from_collection(manifest: &CollectionManifest) -> Self {
@@ -69,4 +91,24 @@ impl Summary {
             ),
         }
     }
+}
+
+pub(super) fn describe_incomplete_prune(location: &StoreLocation) -> String {
+    format!(
+        "Pruning is incomplete: the data of deleted backups, including deleted images, remains in the repository. Run \
+         `omma backup prune {location}` once the other command has ended, or its lock has expired."
+    )
+}
+
+fn describe_other_backups(location: &StoreLocation, ids: &[BackupId]) -> String {
+    let mut names: Vec<_> = ids.iter().take(MAX_NAMED_BACKUPS).map(BackupId::to_string).collect();
+    if ids.len() > names.len() {
+        names.push(format!("and {} more", ids.len() - names.len()));
+    }
+    format!(
+        "--keep has not pruned {}, which may hold deleted images: {}. To delete one, run \
+         `omma backup delete {location} --backup ID`.",
+        format_count(ids.len() as u64, "other backup", "other backups"),
+        names.join(", ")
+    )
 }
