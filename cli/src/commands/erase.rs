@@ -1,11 +1,15 @@
 //! `omma erase-deleted`: erases deleted data from the disks of all shard nodes.
 
-use omma_client::proto::{GetErasureResponse, NodeErasure};
+use std::collections::BTreeMap;
+
+use omma_client::proto::{Collection, GetErasureResponse, NodeErasure};
+use omma_client::{ClientError, Omma, ReadOptions};
 use serde_json::json;
 
 use super::Context;
 use super::cluster::poll_until_done;
 use crate::exit::CliError;
+use crate::output::print_note;
 use crate::text::format_count;
 
 /// What to tell a user after a purge.
@@ -27,15 +31,38 @@ pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     .await?;
 
     let retained: Vec<&str> = deleted_collections.iter().map(|deleted| &*deleted.name).collect();
+    // The erasure has succeeded even if this fails, as it does for a key without the `read` role.
+    let warn = |error: &ClientError| print_note(format!("omma: subscriptions were not checked: {error}"));
+    let subscriptions = find_retained_subscriptions(&omma).await.inspect_err(warn).ok();
     let render_json = || {
         json!({
             "erasure_id": erasure_id,
             "node_count": node_count.get(),
             "retained_collections": retained,
+            "retained_subscriptions": subscriptions,
         })
     };
-    let render_text = || describe_result(node_count.get(), &retained);
+    let render_text = || describe_result(node_count.get(), &retained, subscriptions.as_ref());
     context.output.print_result(render_json, render_text)
+}
+
+/// Returns the names of the subscriptions that were created from images that are now deleted, by collection.
+async fn find_retained_subscriptions(omma: &Omma) -> Result<BTreeMap<String, Vec<String>>, ClientError> {
+    let mut retained: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Collection { name, .. } in omma.list_collections().await? {
+        let mut subscriptions = omma.list_subscriptions(&name).await?;
+        subscriptions.retain(|subscription| !subscription.image_id.is_empty());
+        if !subscriptions.is_empty() {
+            // A collection has no more subscriptions than a batch may have IDs.
+            let ids = subscriptions.iter().map(|s| s.image_id.clone()).collect();
+            let images = omma.batch_get_images(&name, ids, &ReadOptions::default()).await?;
+            subscriptions.retain(|subscription| images.iter().all(|image| image.id != subscription.image_id));
+        }
+        for subscription in subscriptions {
+            retained.entry(name.clone()).or_default().push(subscription.name);
+        }
+    }
+    Ok(retained)
 }
 
 /// Describes what the nodes are doing, or returns `None` once all are done. Fails if only unreachable nodes are left.
@@ -62,14 +89,25 @@ fn describe_progress(erasure: &GetErasureResponse) -> Result<Option<String>, Cli
     )))
 }
 
-fn describe_result(node_count: u64, retained_collections: &[&str]) -> String {
+fn describe_result(
+    node_count: u64,
+    collections: &[&str],
+    subscriptions: Option<&BTreeMap<String, Vec<String>>>,
+) -> String {
     let mut text = format!(
         "Erased the deleted data on {}. Backups keep it until they are pruned.",
         format_count(node_count, "node", "nodes")
     );
-    for name in retained_collections {
+    for name in collections {
         text += &format!(
             "\nThe deleted collection {name} is kept for undeleting. To erase it, run `omma collection purge -c {name}`."
+        );
+    }
+    for (collection, names) in subscriptions.into_iter().flatten() {
+        text += &format!(
+            "\nThese subscriptions keep the ID and the embedding of a deleted image: {}. Delete each with \
+             `omma subscription delete NAME -c {collection}`, and run this command again.",
+            names.join(", ")
         );
     }
     text

@@ -11,6 +11,7 @@ use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, GetImageRequest, NewImage};
 use omma_test_support::files_containing;
+use serde_json::json;
 
 use crate::backup::Backups;
 
@@ -212,4 +213,31 @@ async fn an_idle_server_erases_deleted_images_and_removed_attributes_on_its_own(
 
     cluster.client()?.delete("photos", &[SECRET_ID]).await?;
     wait_until_erased(folder, &traces).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erasure_names_the_subscriptions_that_were_created_from_deleted_images() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("erasure_subscriptions")).await?;
+    let cli = Backups::in_folder(Path::new(""));
+    let client = cluster.client()?;
+    for collection in ["other", "photos"] {
+        client.create(collection, Some(2)).await?;
+        let images = ["a", "b"].map(|id| vector_image(id, vec![1.0, 0.0]));
+        client.store(collection, images.into(), TIMEOUT).await?;
+        for query in [
+            &["of-a", "--id=a", "--min-score=0.5"][..],
+            &["of-b", "--id=b", "--min-score=0.5"],
+            &["of-b-too", "--id=b", "--min-score=0.5"],
+            &["filter", "--where=n = 1"],
+        ] {
+            let create = [&["subscription", "create", "-c", collection], query].concat();
+            cli.expect_success(&cluster, &create).await?;
+        }
+    }
+
+    client.delete("photos", &["b"]).await?;
+    let report = cli.expect_success(&cluster, &["erase-deleted"]).await?;
+    let expected = json!({ "photos": ["of-b", "of-b-too"] });
+    ensure!(report["retained_subscriptions"] == expected, "{report}");
+    Ok(())
 }
