@@ -115,7 +115,7 @@ def force_compaction(server):
     server.request("PUT", "/v1/collections/purged", {"vector_space": {"id": "ones", "dimension": dimension}})
     upsert(server, "purged", [{"id": f"v{n}", "embedding": [1] * dimension} for n in range(140)])
     server.request("DELETE", "/v1/collections/purged?purge=true")
-    server.wait_for_log("reclaimed the disk space")
+    server.wait_for_log("erased deleted data from the disk")
 
 
 def write_initial_content(server):
