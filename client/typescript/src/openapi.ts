@@ -54,6 +54,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster/erasures": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day. */
+        post: operations["EraseDeletedData"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/cluster/erasures/{erasure_id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** @description Returns which shard nodes have completed an erasure. */
+        get: operations["GetErasure"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster/group-count": {
         parameters: {
             query?: never;
@@ -339,7 +373,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. */
+        /** @description Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it. */
         post: operations["DeleteMatchingImages"];
         delete?: never;
         options?: never;
@@ -685,8 +719,25 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists, only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or fields differ. After RestoreImages, call AddField for each field that was still being computed for existing images when the backup was taken. This restarts the computation. */
+        /** @description Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists, only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being computed for existing images when the backup was taken. This restarts the computation. */
         post: operations["RestoreCollection"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/restore/finish": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect. */
+        post: operations["FinishRestore"];
         delete?: never;
         options?: never;
         head?: never;
@@ -702,7 +753,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked against the default limits, even if server flags set lower ones, because the backup may predate the flags. */
+        /** @description Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are checked against the default limits, even if server flags set lower ones, because the backup may predate the flags. */
         post: operations["RestoreImages"];
         delete?: never;
         options?: never;
@@ -840,7 +891,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. */
+        /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it. */
         post: operations["UpdateMatchingImages"];
         delete?: never;
         options?: never;
@@ -959,7 +1010,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds. Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs. */
+        /** @description Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds. A paused update still applies to an image before a write by ID changes that image. Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs. */
         post: operations["PauseJob"];
         delete?: never;
         options?: never;
@@ -1057,6 +1108,16 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /**
+         * @description Why an image has left its collection, although no client has deleted it. Searches, listings and counts omit an absent
+         *     image. Omma forgets it when its ID is upserted or deleted, or when a delete by filter matches it.
+         *     - "missing": Its file has disappeared: see DeleteImagesRequest.as_missing. Everything except the thumbnail and the computed
+         *     embeddings is remembered for 30 days.
+         *     - "expired": It was indexed from a folder, and has expired. Its ID, content digest and expiry time are remembered until it is
+         *     deleted as missing, so that indexing the folder does not store it again.
+         * @enum {string}
+         */
+        Absence: "unspecified" | "missing" | "expired";
         /** @description Work that is in progress. */
         Activity: {
             /**
@@ -1163,6 +1224,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -1174,6 +1242,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -1233,9 +1303,11 @@ export interface components {
         AttributeCounts: {
             attribute: string;
             /**
-             * @description Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
-             *     distinct values, or more than 512 KiB of them, the counts may be too low.
+             * @description An omitted value may be more frequent than a returned one, because the attribute has too many distinct values to
+             *     compare them all. The returned counts are still exact.
              */
+            ranking_uncertain: boolean;
+            /** @description Some values were omitted because of max_values or the size of the response. */
             truncated: boolean;
             /** @description Ordered by descending count. */
             values: components["schemas"]["ValueCount"][];
@@ -1323,8 +1395,11 @@ export interface components {
              */
             id?: string;
             /**
-             * @description The image was deleted, and only id and external_version are set. Restoring a tombstone deletes any image with its
-             *     ID, and restarts its retention period: see Collection.tombstone_retention.
+             * @description The image was deleted, and only id and external_version are set. Restoring a tombstone restarts its retention
+             *     period: see Collection.tombstone_retention.
+             *
+             *     The tombstone of an absent image (see Image.absence) has content_digest and values instead, and external_version is
+             *     optional. Its create_time is when the image went missing, and is not set for an expired image.
              * @default false
              */
             is_tombstone?: boolean;
@@ -1494,7 +1569,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -1653,6 +1729,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -1664,6 +1747,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -1852,6 +1937,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -1863,6 +1955,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -2129,6 +2223,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -2140,6 +2241,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -2335,6 +2438,10 @@ export interface components {
             text_encoder: string;
             vector_space?: components["schemas"]["VectorSpace"];
         };
+        EraseDeletedDataResponse: {
+            /** Format: uint64 */
+            erasure_id: number;
+        };
         /** @description The response body of a failed request. */
         Error: {
             error: components["schemas"]["Failure"];
@@ -2394,8 +2501,9 @@ export interface components {
             terms: components["schemas"]["TermScore"][];
         };
         /**
-         * @description Counts the hits of a result set by the values of an attribute, or by numeric ranges. A hit with a list counts once for
-         *     each distinct value or range. See Query.include_total for the definition of the result set.
+         * @description Counts the hits of a result set by the values of an attribute, or by numeric ranges. Unless the total is capped, each
+         *     count is the total of the same query with an additional filter for that value or range. See Query.include_total for
+         *     the definition of the result set.
          */
         Facet: {
             /** @default  */
@@ -2623,7 +2731,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -2668,6 +2777,152 @@ export interface components {
              * @description Absent if there is no estimate.
              */
             time_left?: number;
+        };
+        /** @description A named set of images. */
+        FinishRestoreResponse: {
+            /**
+             * @description Optional type declarations for up to 64 attributes. A write converts each value to its declared type, or is
+             *     rejected if that is impossible.
+             */
+            attribute_types?: {
+                [key: string]: components["schemas"]["AttributeType"];
+            };
+            /** Format: date-time */
+            create_time?: string;
+            /**
+             * @description The field that a search uses if it names none.
+             * @default
+             */
+            default_field?: string;
+            /**
+             * @description A digest of all images, which changes whenever one is added, updated or deleted. Only returned by GetCollection,
+             *     and empty while a shard group has no leader.
+             * @default
+             */
+            digest?: string;
+            /**
+             * @description The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+             *     field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
+             * @default
+             */
+            embedding_field?: string;
+            /**
+             * @description The name of a timestamp attribute that sets each image's expiry time (TTL). Expired images are no longer returned,
+             *     and are deleted soon after. Images without the attribute do not expire. A write that sets it to any other type is
+             *     rejected. At most 256 bytes. If empty, no image expires.
+             * @default
+             */
+            expiry_attribute?: string;
+            /**
+             * @description The schema: 1 to 16 fields, ordered by creation time. At most 8 of them have embeddings.
+             * @default []
+             */
+            fields?: components["schemas"]["Field"][];
+            /**
+             * Format: uint64
+             * @description The number of images. Not returned by ListCollections.
+             */
+            image_count?: number;
+            /**
+             * @description A URL template for links to the original images: "<https://…/{id}",> where {id} is replaced by the image's ID.
+             *     Optional.
+             * @default
+             */
+            image_url?: string;
+            /**
+             * @description The type of the vector indexes. Default: AUTO.
+             * @default unspecified
+             */
+            index?: components["schemas"]["IndexType"];
+            /**
+             * @description Stores the GPS coordinates from the image files: see Image.file_attributes.
+             * @default false
+             */
+            keep_gps?: boolean;
+            /**
+             * @description The languages for stemming and stop words in keyword search: up to 4 ISO 639-1 codes, such as "en" and "de". The
+             *     single entry "none" disables both. Default: English.
+             */
+            languages?: string[];
+            /**
+             * Format: uint64
+             * @description The approximate memory usage of the indexes, IDs and attributes, without replication. Returned together with
+             *     image_count.
+             */
+            memory_bytes?: number;
+            /**
+             * @description 1 to 64 characters from a-z, 0-9, '-' and '_', beginning with a letter or digit.
+             * @default
+             */
+            name?: string;
+            /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
+             * @description Default: the shard nodes' setting.
+             * @default unspecified
+             */
+            quantization?: components["schemas"]["Quantization"];
+            /**
+             * @description The measured recall of each field's index, by field name. Omits fields that have not been measured yet. Not
+             *     returned by ListCollections.
+             */
+            recalls?: {
+                [key: string]: number;
+            };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
+            /**
+             * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
+             *     "sofa, couch" or "tv, television set".
+             */
+            synonyms?: string[];
+            /**
+             * Format: double
+             * @description The target for recall@10: 0.5 to 0.999. Each index compares its results with exact search, for stored embeddings
+             *     and for Field.query_sample, and chooses the cheapest search parameters that reach the target. Default: 0.97.
+             */
+            target_recall?: number;
+            /**
+             * @description The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
+             *     in which case only the cluster-wide limits apply.
+             * @default
+             */
+            tenant?: string;
+            /**
+             * @description Additional attributes for keyword search: up to 16 names of at most 64 bytes. See Hit.matches. A suffix sets the
+             *     attribute's weight, from 0 to 100: "title^3" or "description^0.5". The default is 1, and 0 excludes the attribute.
+             *     An entry may also set the weight of an attribute that is searched by default. "id" refers to the image's ID.
+             */
+            text_attributes?: string[];
+            /**
+             * Format: uint64
+             * @description The size of all thumbnails, without replication. Returned together with image_count.
+             */
+            thumbnail_bytes?: number;
+            /**
+             * Format: double
+             * @description How long the external version of a deleted image is kept, from 1 second to 365 days. Until then, an older write
+             *     cannot recreate the image: see NewImage.external_version. Absent: 7 days.
+             */
+            tombstone_retention?: number;
+            /**
+             * Format: uint64
+             * @description A unique ID that is never reused, even after the collection is deleted.
+             * @default 0
+             */
+            uid?: number;
+            /** @description The vector space of the default field. */
+            vector_space?: components["schemas"]["VectorSpace"];
+            /**
+             * @description The collection stores no thumbnails.
+             * @default false
+             */
+            without_thumbnails?: boolean;
         };
         /** @description An alternative name for a collection. */
         GetAliasResponse: {
@@ -2754,6 +3009,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -2765,6 +3027,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -2813,11 +3077,21 @@ export interface components {
              */
             without_thumbnails?: boolean;
         };
+        GetErasureResponse: {
+            /** @description Every node has completed the erasure. */
+            done: boolean;
+            nodes: components["schemas"]["NodeErasure"][];
+        };
         GetFieldWeightsResponse: {
             weights?: components["schemas"]["Weights"];
         };
         /** @description A stored image. Omma does not keep the original file. */
         GetImageResponse: {
+            /**
+             * @description Only set with BatchGetImagesRequest.include_absent: the image is not in the collection, and this is what Omma
+             *     remembers of it.
+             */
+            absence?: components["schemas"]["Absence"];
             attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -2892,7 +3166,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -3076,6 +3351,11 @@ export interface components {
         };
         /** @description A stored image. Omma does not keep the original file. */
         Image: {
+            /**
+             * @description Only set with BatchGetImagesRequest.include_absent: the image is not in the collection, and this is what Omma
+             *     remembers of it.
+             */
+            absence?: components["schemas"]["Absence"];
             attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
@@ -3179,7 +3459,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -3250,9 +3531,9 @@ export interface components {
          * @description Why one image is preferred to another.
          *     - "decided": A user chose it.
          *     - "not_edited": See Relation.is_edited.
-         *     - "more_pixels": The other image is a downscaled copy.
+         *     - "more_pixels": The other image has fewer pixels. It may still be the original.
          *     - "first_id": Both are equally good, and the preferred image's ID is shorter or sorts first.
-         *     - "not_upscaled": The other image has more pixels, but seems to be upscaled.
+         *     - "not_upscaled": The other image has more pixels, but only the preferred one has the size that its camera recorded.
          *     - "not_missing": The other image's file is missing.
          *     - "more_metadata": The preferred image has metadata, or words in its file name, that the other image lacks.
          * @enum {string}
@@ -3430,9 +3711,14 @@ export interface components {
              */
             cluster_names?: string[];
             /**
+             * @description Output only. The client has sent the layout, so the server never replaces it.
+             * @default false
+             */
+            is_supplied?: boolean;
+            /**
              * @description A projection of shape \[1 + 64, input dimensions\], whose first row is the center, followed by the sampled images as
              *     a matrix of shape \[images, 67\]: 64 projected values, x, y, and an index into cluster_names. If AddField omits it,
-             *     the server computes it with UMAP.
+             *     the server computes it with UMAP, and replaces it after a sampled image has been deleted or replaced.
              */
             layout?: components["schemas"]["Weights"];
         };
@@ -3636,6 +3922,16 @@ export interface components {
         NewImages: {
             images: components["schemas"]["NewImage"][];
         };
+        /** @description The progress of an erasure on one shard node. */
+        NodeErasure: {
+            /** @description What the node is doing or waiting for, if it is reachable and not done. */
+            activity: string;
+            address: string;
+            done: boolean;
+            node_id: string;
+            /** @description A node that is unreachable completes the erasure when it returns. */
+            reachable: boolean;
+        };
         /**
          * @description Whether a node holds replicas.
          *     - "active": The node holds replicas.
@@ -3723,7 +4019,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -3994,7 +4291,7 @@ export interface components {
          * @description The values of `reason` in a `Failure`. Later versions may add more.
          * @enum {string}
          */
-        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_IMAGE" | "UNSUPPORTED_IMAGE" | "IMAGE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "DELETED_COLLECTION_NOT_FOUND" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_CONTENT" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_RESULT" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "ISSUER_UNAVAILABLE" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
+        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_IMAGE" | "UNSUPPORTED_IMAGE" | "IMAGE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "DELETED_COLLECTION_NOT_FOUND" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_CONTENT" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_RESULT" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "ISSUER_UNAVAILABLE" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "RESTORE_UNFINISHED" | "NOT_RESTORING" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
         RecommendResponse: {
             /** @description Name of the field that was compared. */
             field: string;
@@ -4223,6 +4520,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -4234,6 +4538,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -4285,9 +4591,23 @@ export interface components {
         RestoreImagesResponse: {
             /**
              * Format: uint32
-             * @description Excludes tombstones.
+             * @description Excludes tombstones, and images that were skipped because their IDs are in use.
              */
             restored_count: number;
+        };
+        /** @description The restore of a backup into a collection. */
+        RestoreStatus: {
+            /**
+             * @description See RestoreCollectionRequest.backup_id.
+             * @default
+             */
+            backup_id?: string;
+            /**
+             * @description Until the restore is finished, the collection may lack images. It can be read and deleted, but writes, jobs, changes
+             *     of its fields and backups fail with RESTORE_UNFINISHED.
+             * @default false
+             */
+            is_finished?: boolean;
         };
         /** @description A long-running operation on the images of a collection. */
         ResumeJobResponse: {
@@ -4299,7 +4619,8 @@ export interface components {
             create_time?: string;
             /**
              * Format: uint64
-             * @description The number of processed images. It may be too low after a failover.
+             * @description The number of images that the job has changed or deleted. For duplicate detection, the approximate number of images
+             *     that it has examined.
              */
             done_count: number;
             /**
@@ -4348,16 +4669,16 @@ export interface components {
         ResumeMovesResponse: Record<string, never>;
         /**
          * @description Why a duplicate needs review.
-         *     - "edited": One of the two copies is cropped, rotated or otherwise modified, or was saved by an image editor.
+         *     - "edited": One of the two copies is cropped, rotated or otherwise modified.
          *     - "extra_data": The image has something that the preferred copy lacks: see DuplicateImage.extras.
-         *     - "ambiguous": Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
-         *     but the smaller one is not clearly downscaled from the larger one.
+         *     - "ambiguous": Either file may be the original. They look alike, but differ in size or encoding.
          *     - "fine_detail": The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
          *     - "same_file": The file is a symbolic link or a hard link.
          *     - "last_copy": The files of the better copies are missing or damaged, or their images are hidden.
+         *     - "unknown_location": The copies have the same pixels and metadata, but their GPS locations may differ: see Collection.keep_gps.
          * @enum {string}
          */
-        ReviewReason: "unspecified" | "edited" | "extra_data" | "ambiguous" | "fine_detail" | "same_file" | "last_copy";
+        ReviewReason: "unspecified" | "edited" | "extra_data" | "ambiguous" | "fine_detail" | "same_file" | "last_copy" | "unknown_location";
         SearchDuplicatesResponse: {
             /** @description Up to 16 duplicates, the closest first. Hidden images are included. */
             duplicates: components["schemas"]["Duplicate"][];
@@ -4651,7 +4972,10 @@ export interface components {
         };
         /** @description The size of a result set. */
         Total: {
-            /** @description The query has more hits than Query.max_total. The count, the facets and the sorting cover only the best of them. */
+            /**
+             * @description The query has more hits than Query.max_total, or its facets would have to examine too many images that are merged
+             *     or hidden. The count, the facets and the sorting then cover only the best hits.
+             */
             capped: boolean;
             /** Format: uint32 */
             count: number;
@@ -4734,6 +5058,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -4745,6 +5076,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -4879,6 +5212,13 @@ export interface components {
              */
             name?: string;
             /**
+             * @description The images belong to namespaces: the part of an ID before its first "/" names the image's owner. Images of
+             *     different namespaces are never duplicates of each other. The first write with credentials that are bound to a
+             *     namespace enables this setting. It cannot be disabled.
+             * @default false
+             */
+            namespaced?: boolean;
+            /**
              * @description Default: the shard nodes' setting.
              * @default unspecified
              */
@@ -4890,6 +5230,8 @@ export interface components {
             recalls?: {
                 [key: string]: number;
             };
+            /** @description The latest restore into this collection, if there was one. */
+            restore?: components["schemas"]["RestoreStatus"];
             /**
              * @description Sets of words or phrases that keyword search treats as equivalent. Each entry is a comma-separated set, such as
              *     "sofa, couch" or "tv, television set".
@@ -5049,7 +5391,7 @@ export interface components {
         /**
          * @description Omma's recommendation for an image file.
          *     - "keep": The image is the best copy, or is not a duplicate, or a user has decided to keep it.
-         *     - "redundant": The preferred copy has all of this file's content and metadata.
+         *     - "redundant": The preferred copy has the same bytes or the same pixels as this file, and all of its metadata.
          *     - "review": The image is a duplicate, but deleting it might lose something. A user should review it.
          * @enum {string}
          */
@@ -5280,6 +5622,68 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ClusterStatus"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    EraseDeletedData: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EraseDeletedDataResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    GetErasure: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                erasure_id: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GetErasureResponse"];
                 };
             };
             /** @description Error. */
@@ -5688,6 +6092,11 @@ export interface operations {
                      */
                     languages?: string[];
                     /**
+                     * @description See Collection.namespaced.
+                     * @default false
+                     */
+                    namespaced?: boolean;
+                    /**
                      * @description Cannot be changed later.
                      * @default unspecified
                      */
@@ -5842,6 +6251,11 @@ export interface operations {
                      * @default []
                      */
                     languages?: string[];
+                    /**
+                     * @description Permanently enables Collection.namespaced. If the collection has groups of duplicates, a job forms them again.
+                     * @default false
+                     */
+                    namespaced?: boolean;
                     /**
                      * @description Replaces Collection.synonyms, with immediate effect on all images. Empty: unchanged.
                      * @default []
@@ -6160,6 +6574,12 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
+                    /**
+                     * @description The images' files have disappeared, and may return. For 30 days, BatchGetImages with include_absent returns each
+                     *     image's attributes, rename token and etag. To bring the image back, upsert its file with these three values.
+                     * @default false
+                     */
+                    as_missing?: boolean;
                     /**
                      * Format: uint64
                      * @description See IngestImagesRequest.collection_uid.
@@ -6640,6 +7060,12 @@ export interface operations {
                      * @default []
                      */
                     ids?: string[];
+                    /**
+                     * @description Also returns what is remembered of missing and expired images: see Image.absence. The response is meant for
+                     *     writing images back, so it already shows the effect of unfinished updates and deletes by filter.
+                     * @default false
+                     */
+                    include_absent?: boolean;
                     /** @default false */
                     include_embeddings?: boolean;
                     /** @default false */
@@ -7350,6 +7776,12 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
+                     * @description Any text of up to 128 bytes that identifies the backup. If set, the collection must be new or empty, and is marked
+                     *     as being restored until FinishRestore: see Collection.restore. Has no effect if it already has this mark.
+                     * @default
+                     */
+                    backup_id?: string;
+                    /**
                      * @description The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
                      *     GetFieldWeights). All models that the fields use must be loaded in the cluster.
                      */
@@ -7378,6 +7810,55 @@ export interface operations {
             };
         };
     };
+    FinishRestore: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING if the latest restore used another backup.
+                     * @default
+                     */
+                    backup_id?: string;
+                    /**
+                     * Format: uint64
+                     * @description See IngestImagesRequest.collection_uid.
+                     * @default 0
+                     */
+                    collection_uid?: number;
+                };
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FinishRestoreResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     RestoreImages: {
         parameters: {
             query?: never;
@@ -7392,6 +7873,12 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
+                    /**
+                     * @description See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING unless that restore is unfinished. If empty, the
+                     *     collection must have no unfinished restore, and IDs that have a tombstone are skipped, too.
+                     * @default
+                     */
+                    backup_id?: string;
                     /**
                      * Format: uint64
                      * @description See IngestImagesRequest.collection_uid.
@@ -7916,10 +8403,7 @@ export interface operations {
                      * @default 0
                      */
                     collection_uid?: number;
-                    /**
-                     * @description Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
-                     *     written before the job has ended may or may not be updated.
-                     */
+                    /** @description Required, unless all_images is set. Writes after the job was accepted do not change which images it selects. */
                     filter?: components["schemas"]["Filter"];
                     /** @default [] */
                     remove?: string[];
