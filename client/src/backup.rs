@@ -63,8 +63,9 @@ impl Omma {
         self.begin_restore(name, metadata, "").await
     }
 
-    /// Creates a collection with the settings, fields and subscriptions of a backup. The collection rejects other writes
-    /// than [`Omma::restore_images`] until [`Omma::finish_restore`]. `backup_id` is any text that identifies the backup.
+    /// Creates a collection with the settings, fields and subscriptions of a backup. The collection rejects other
+    /// writes than [`Omma::restore_images`] until [`Omma::finish_restore`]. `backup_id` is any text that identifies the
+    /// backup.
     ///
     /// Some fields, such as learned projections, compute their values with a weight matrix. `metadata` must include
     /// these matrices, which [`Omma::get_field_weights`] returns.

@@ -19,8 +19,8 @@ impl HealthSource for Coordinator {
     /// A coordinator is ready while it has a cluster map and can reach any shard node. An unavailable shard group
     /// does not fail the readiness probe. It is reported in the responses to the requests that need the group.
     ///
-    /// During a rolling upgrade, a new coordinator is not ready until all shard nodes are upgraded. Kubernetes therefore
-    /// keeps the old coordinators until then.
+    /// During a rolling upgrade, a new coordinator is not ready until all shard nodes are upgraded. Kubernetes
+    /// therefore keeps the old coordinators until then.
     fn not_ready_reason(&self) -> Option<String> {
         self.cluster.disconnected_reason().or_else(|| {
             let is_outdated = !self.cluster.cached_map()?.is_upgraded();

@@ -33,7 +33,8 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     }
 }
 
-/// Runs long `work` on a thread of its own. Unlike with [`blocking`], the process does not wait for it when it shuts down.
+/// Runs long `work` on a thread of its own. Unlike with [`blocking`], the process does not wait for it when it shuts
+/// down.
 ///
 /// # Errors
 /// Fails if the thread cannot be started, or if `work` panics.

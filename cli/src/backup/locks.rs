@@ -2,8 +2,8 @@
 //!
 //! Each side announces itself before it looks for the other, as in Dekker's algorithm, so at least one sees the other:
 //!
-//! - A backup, or a prune that rewrites packs, writes a *lock*, and then reads the *deletion lists*. It does not use the
-//!   files on these lists.
+//! - A backup, or a prune that rewrites packs, writes a *lock*, and then reads the *deletion lists*. It does not use
+//!   the files on these lists.
 //! - A prune writes a deletion list, and then looks for locks and for manifests that list these files. If there are
 //!   any, it deletes nothing.
 //!

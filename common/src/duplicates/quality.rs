@@ -1,7 +1,8 @@
 //! Ranks the copies of an image, and proves that two files have the same pixels.
 //!
-//! Only equal pixels make a file redundant. Sizes, quality settings and formats do not reveal which of two copies is the
-//! original: a copy can be enlarged, sharpened, and saved again at any quality. They only choose the copy to suggest.
+//! Only equal pixels make a file redundant. Sizes, quality settings and formats do not reveal which of two copies is
+//! the original: a copy can be enlarged, sharpened, and saved again at any quality. They only choose the copy to
+//! suggest.
 
 #[cfg(test)]
 mod tests;

@@ -97,7 +97,8 @@ impl StoredFileAttributes {
         self.attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
     }
 
-    /// Whether the image was uploaded by a client that indexes a folder, and that would upload it again if it were gone.
+    /// Whether the image was uploaded by a client that indexes a folder, and that would upload it again if it were
+    /// gone.
     pub fn is_from_folder(&self) -> bool {
         // The first release did not store the marker, but only `omma index` sent a file system ID.
         self.attributes.contains_key(FROM_INDEXER) || self.attributes.contains_key(FILE_SYSTEM_ID)

@@ -266,7 +266,8 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     (images, has_more.then_some(last_key))
 }
 
-/// Returns a key from `last_key` up to but excluding `next_key`. It is short if possible, so that a token fits into a URL.
+/// Returns a key from `last_key` up to but excluding `next_key`. It is short if possible, so that a token fits into a
+/// URL.
 fn shorten_key(last_key: Bytes, next_key: &Bytes) -> Bytes {
     let common_len = last_key.iter().zip(next_key).take_while(|(a, b)| a == b).count();
     let separator_len = common_len + 1;

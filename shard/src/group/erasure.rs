@@ -1,5 +1,5 @@
-//! Removes applied entries from the disk. They hold the data of the images that they wrote, even after a later entry has
-//! deleted these images.
+//! Removes applied entries from the disk. They hold the data of the images that they wrote, even after a later entry
+//! has deleted these images.
 
 use std::path::PathBuf;
 

@@ -306,8 +306,8 @@ fn tracked_etag(write: &UpsertRecord) -> String {
     etag.unwrap_or_default()
 }
 
-/// Returns the unfinished updates and deletions by filter of the collection `uid`, oldest first. `last_id` is the newest
-/// job that the shard group knows.
+/// Returns the unfinished updates and deletions by filter of the collection `uid`, oldest first. `last_id` is the
+/// newest job that the shard group knows.
 pub(super) async fn unfinished_jobs(
     node: &Node,
     uid: u64,

@@ -159,8 +159,8 @@ impl Writer {
         })
     }
 
-    /// Moves all live entries to a new segment, so that the WAL keeps no byte of a truncated or purged entry. Writes wait
-    /// meanwhile, so the caller should first purge what it can.
+    /// Moves all live entries to a new segment, so that the WAL keeps no byte of a truncated or purged entry. Writes
+    /// wait meanwhile, so the caller should first purge what it can.
     ///
     /// Returns the paths of all older segments, which are deleted in the background.
     ///

@@ -1,5 +1,5 @@
-//! Requests to erase deleted data from the disks. Each node compares them with the last erasure that it has completed, so
-//! a node that was down also learns of them.
+//! Requests to erase deleted data from the disks. Each node compares them with the last erasure that it has completed,
+//! so a node that was down also learns of them.
 
 use omma_proto::internal::v1::Metadata;
 

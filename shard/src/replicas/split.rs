@@ -125,7 +125,8 @@ impl LocalReplica {
         for length in self.plan_command_sizes(request.collection_uid, images).await? {
             let part = DeleteRecords {
                 ids: delete.ids.drain(..length).collect(),
-                // Only the deletion of expired images has an expected version for each ID. Otherwise, `versions` is empty.
+                // Only the deletion of expired images has an expected version for each ID. Otherwise, `versions` is
+                // empty.
                 versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),
                 expected_etags: delete.expected_etags.clone(),
                 is_partial: !delete.ids.is_empty(),

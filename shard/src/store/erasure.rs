@@ -113,8 +113,8 @@ impl Store {
 }
 
 impl Table {
-    /// Rewrites the table like [`Table::compact`], and makes sure that the new SSTables hold nothing that was removed or
-    /// overwritten before this call.
+    /// Rewrites the table like [`Table::compact`], and makes sure that the new SSTables hold nothing that was removed
+    /// or overwritten before this call.
     ///
     /// # Errors
     /// Fails on damage, a full disk or another I/O error.

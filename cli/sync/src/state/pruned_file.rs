@@ -1,6 +1,7 @@
 //! A sync state entry for a file whose image was pruned, and its text format.
 //!
-//! The server remembers a pruned image under its ID. This entry leads to that ID if the file returns under another name.
+//! The server remembers a pruned image under its ID. This entry leads to that ID if the file returns under another
+//! name.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,8 +1,9 @@
 //! Removes deleted images from the layouts of maps.
 //!
-//! A layout holds the projected embeddings of sampled images, its *landmarks*. Each coordinator periodically checks that
-//! these images still exist, and otherwise replaces the layout. The check does not depend on how an image disappeared,
-//! and needs no stored state. Concurrent replacements are harmless, because each names the layout that it replaces.
+//! A layout holds the projected embeddings of sampled images, its *landmarks*. Each coordinator periodically checks
+//! that these images still exist, and otherwise replaces the layout. The check does not depend on how an image
+//! disappeared, and needs no stored state. Concurrent replacements are harmless, because each names the layout that it
+//! replaces.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Upgrades a cluster of the first release node by node, coordinators last, under load. No search may fail, no write may
-//! be lost, and replicas of both versions must stay identical.
+//! Upgrades a cluster of the first release node by node, coordinators last, under load. No search may fail, no write
+//! may be lost, and replicas of both versions must stay identical.
 //!
 //! ```text
 //! cargo build --workspace --bins

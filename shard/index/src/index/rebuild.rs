@@ -35,8 +35,8 @@ impl LiveIndex {
     /// Returns one removed key of each segment that has any.
     ///
     /// A rebuild drops all removed vectors of a segment, and computes its centroids or graph without them. Once
-    /// [`LiveIndex::is_removed`] is `false` for all of these keys, an export therefore holds no trace of any vector that
-    /// was removed before this call. [`MaintenanceContext::key_to_erase`] forces such a rebuild.
+    /// [`LiveIndex::is_removed`] is `false` for all of these keys, an export therefore holds no trace of any vector
+    /// that was removed before this call. [`MaintenanceContext::key_to_erase`] forces such a rebuild.
     pub fn removed_key_of_each_segment(&self) -> Vec<u64> {
         let first_removed_key = |segment: &dyn Segment| {
             let row = *segment.rows_removed_since(0).first()?;

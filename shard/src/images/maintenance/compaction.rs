@@ -80,8 +80,8 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
 
 /// Checks that the disk has room for the files that a compaction writes.
 pub(super) fn check_room(data: &ReplicaData) -> Result<(), DiskFull> {
-    // Estimate the size after compaction. Subtracting the removed bytes underestimates it if the store has already freed
-    // some of that data, so the size of the live values serves as a lower bound.
+    // Estimate the size after compaction. Subtracting the removed bytes underestimates it if the store has already
+    // freed some of that data, so the size of the live values serves as a lower bound.
     let removed_bytes = data.removed_bytes.load(Ordering::Relaxed);
     let live_bytes: u64 = data.collections.live_collections().iter().map(data_bytes).sum();
     let compacted_bytes = live_bytes.max(data.table.disk_bytes().saturating_sub(removed_bytes));

@@ -145,7 +145,8 @@ pub(super) fn prepare(replica: &Arc<Replica>, state: &mut MaintenanceState) -> P
     }))
 }
 
-/// Rebuilds the segments of a vector index that hold removed embeddings. Later checkpoints would contain them otherwise.
+/// Rebuilds the segments of a vector index that hold removed embeddings. Later checkpoints would contain them
+/// otherwise.
 fn erase_embeddings(
     replica: &Replica,
     data: &Arc<ReplicaData>,

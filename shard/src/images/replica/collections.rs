@@ -83,8 +83,8 @@ impl Collections {
             .collect()
     }
 
-    /// The digest of all images, subscription events and job counts. `changed` holds collections as they will be after a batch that
-    /// is still being applied, and takes precedence over their current state.
+    /// The digest of all images, subscription events and job counts. `changed` holds collections as they will be after
+    /// a batch that is still being applied, and takes precedence over their current state.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let collections = self.0.read();
         let unchanged = collections

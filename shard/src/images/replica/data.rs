@@ -139,8 +139,8 @@ impl ReplicaData {
         Ok(data)
     }
 
-    /// Records in `batch` that it removes users' data, so that the next erasure rewrites the replica's files. The caller
-    /// holds the apply lock.
+    /// Records in `batch` that it removes users' data, so that the next erasure rewrites the replica's files. The
+    /// caller holds the apply lock.
     pub(in crate::images) fn require_erasure(&self, batch: &mut Batch) {
         self.removal_count.fetch_add(1, Ordering::Relaxed);
         batch.remove(keys::ERASED);

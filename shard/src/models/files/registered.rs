@@ -1,8 +1,8 @@
 //! Remembers across restarts which files were registered.
 //!
-//! A file that is no longer registered is deleted at once, because a field's weights may be made from images. A file that
-//! was never registered may be about to be, and is kept for a while. A node that was down in between needs this record
-//! to tell the two apart.
+//! A file that is no longer registered is deleted at once, because a field's weights may be made from images. A file
+//! that was never registered may be about to be, and is kept for a while. A node that was down in between needs this
+//! record to tell the two apart.
 
 use std::collections::HashSet;
 use std::io::{self, Write};

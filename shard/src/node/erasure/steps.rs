@@ -41,8 +41,8 @@ pub(super) struct Erasure<'a> {
 }
 
 impl Erasure<'_> {
-    /// Erases everything whose deletion the cluster has acknowledged so far. Returns the ID of the latest request for an
-    /// erasure that this satisfies.
+    /// Erases everything whose deletion the cluster has acknowledged so far. Returns the ID of the latest request for
+    /// an erasure that this satisfies.
     pub(super) async fn run(&self) -> Result<u64, Failure> {
         let storage = &self.cluster.replicas.storage;
 
