@@ -32,7 +32,7 @@ COORDINATOR_FLAGS = ["deleted-collection-retention=5m", "max-connection-age-seco
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
+    parser = argparse.ArgumentParser(prog="integration-tests/benchmarks/soak", description=__doc__)
     parser.add_argument("--binaries", type=pathlib.Path, default=RELEASE, help="folder of omma (default: target/release)")
     parser.add_argument("--minutes", type=float, default=120, help="duration of the load (default: 120)")
     parser.add_argument("--output", type=pathlib.Path, default=WORK / "soak", help="default: target/measure/soak")

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 # Another build, such as that of an earlier commit, can be measured instead.
 RELEASE = pathlib.Path(os.environ.get("OMMA_RELEASE", ROOT / "target/release"))
 WORK = ROOT / "target/measure"

@@ -202,7 +202,7 @@ def generate_files(args):
 
 
 def compare_engines(args):
-    """Runs the benchmark with the command-line arguments of scripts/compare-engines."""
+    """Runs the benchmark with the command-line arguments of integration-tests/benchmarks/compare-engines."""
     base_file, *query_files = args.files or generate_files(args)
     base = read_vectors(base_file)
     count, dimension = base.shape

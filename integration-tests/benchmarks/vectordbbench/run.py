@@ -1,8 +1,9 @@
 """Registers Omma with VectorDBBench, and runs one case against a running server.
 
 omma serve --admin-listen 127.0.0.1:9700 &
-pip install -r scripts/vectordbbench/requirements.txt
-PYTHONPATH=client/python python scripts/vectordbbench/run.py --case-type Performance768D1M --metrics-url http://127.0.0.1:9700/metrics
+pip install -r integration-tests/benchmarks/vectordbbench/requirements.txt
+PYTHONPATH=client/python python integration-tests/benchmarks/vectordbbench/run.py \\
+    --case-type Performance768D1M --metrics-url http://127.0.0.1:9700/metrics
 """
 
 import multiprocessing
