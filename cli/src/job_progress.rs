@@ -9,7 +9,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::{Collection, FieldState, Job, JobKind, JobState};
 use omma_client::{ClientError, Omma, SearchOptions, query};
-use omma_common::schema::{FieldView, Schema};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::shutdown::Shutdown;
 use tokio::time::{Instant, sleep};
 

@@ -8,10 +8,10 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use clap::Parser;
-use omma_common::admin::{self, Admin, AdminError, Probes};
-use omma_common::rpc::InProcessChannel;
 use omma_common::shutdown::Shutdown;
-use omma_common::telemetry::{Telemetry, TelemetryArgs};
+use omma_server::admin::{self, Admin, AdminError, Probes};
+use omma_server::rpc::InProcessChannel;
+use omma_server::telemetry::{Telemetry, TelemetryArgs};
 use tokio::net::TcpListener;
 
 use crate::args::EncoderArgs;

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use omma_common::{cache, fetch};
+use omma_common::cache;
+use omma_fetch as fetch;
 
 use crate::exit::{CliError, run_blocking};
 use crate::output::{Output, print_note};

@@ -2,9 +2,7 @@
 
 use std::path::PathBuf;
 
-use omma_common::fetch::{
-    FetchError, PinnedPackage, WheelTag, download_npm_package, download_pypi_wheel, unpack_cached,
-};
+use omma_fetch::{FetchError, PinnedPackage, WheelTag, download_npm_package, download_pypi_wheel, unpack_cached};
 
 use crate::exit::CliError;
 

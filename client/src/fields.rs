@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use omma_common::schema::source;
+use omma_common::source;
 use omma_proto::v1::{
     AddFieldRequest, AddFieldResponse, Collection, DropFieldRequest, Field, GetFieldWeightsRequest,
     LearnProjectionRequest, LearnProjectionResponse, Weights,

@@ -16,7 +16,7 @@ use prost::Message;
 use prost_types::Timestamp;
 use serde_json::{Map, Value};
 
-pub(crate) use self::dates::differ_only_by_time_zone;
+pub use self::dates::differ_only_by_time_zone;
 pub use self::dates::{SOURCE_CREATION_TIME, SOURCE_FILE_NAME, SOURCE_UTC, TAKEN_SOURCE};
 use crate::boxes;
 use crate::frames::{self, MAX_SUBTITLE_BYTES};

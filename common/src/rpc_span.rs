@@ -17,12 +17,12 @@ use tracing::field::Empty;
 use crate::error::Reason;
 use crate::ids::truncate_collection_name;
 
-/// Returns the name of each RPC method with its request type, such as `("omma.v1.SearchService/Search",
-/// "omma.v1.SearchRequest")`.
-pub(crate) fn methods() -> Vec<(String, String)> {
+/// Returns the name of each RPC method in the encoded `descriptors` with its request type, such as
+/// `("omma.v1.SearchService/Search", "omma.v1.SearchRequest")`.
+pub fn methods(descriptors: &[u8]) -> Vec<(String, String)> {
     let mut methods = Vec::new();
     // The descriptors are compiled in, so decoding cannot fail.
-    let descriptors = FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap_or_default();
+    let descriptors = FileDescriptorSet::decode(descriptors).unwrap_or_default();
     for file in descriptors.file {
         for service in &file.service {
             for method in &service.method {
@@ -40,7 +40,7 @@ pub(crate) fn methods() -> Vec<(String, String)> {
 /// Returns the method that takes the request type `request`, or the conventional placeholder `_OTHER`.
 fn method_for_request(request: &str) -> &'static str {
     static BY_REQUEST: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
-        methods()
+        methods(omma_proto::DESCRIPTORS)
             .into_iter()
             .map(|(method, request)| (request, method))
             .collect()
@@ -91,27 +91,8 @@ impl RpcSpan {
         Self::from_client_span(span, method, address)
     }
 
-    /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). If there is no current span,
-    /// the result is a no-op, so that background RPCs do not each start a new trace.
-    pub fn internal_client<R: prost::Name>(address: &str) -> Self {
-        Self::child_of_current_span(R::full_name, address)
-    }
-
-    fn child_of_current_span(request_type_name: fn() -> String, address: &str) -> Self {
-        if Span::current().is_none() {
-            return Self::none();
-        }
-        let method = || method_for_request(&request_type_name());
-        let span = tracing::debug_span!(
-            "call",
-            otel.name = method(),
-            otel.kind = "client",
-            otel.status_code = Empty
-        );
-        Self::from_client_span(span, method, address)
-    }
-
-    fn from_client_span(span: Span, method: impl Fn() -> &'static str, address: &str) -> Self {
+    /// Wraps the span of a call to `address` (`host:port`). `method` is called only if the span is enabled.
+    pub fn from_client_span(span: Span, method: impl Fn() -> &'static str, address: &str) -> Self {
         if span.is_disabled() {
             return Self::none();
         }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// Why a vector is not a valid embedding. The message is meant to follow the vector's name, as in "embedding has NaN".
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidVector(pub(crate) String);
+pub struct InvalidVector(pub String);
 
 /// Checks the length and the components of `vector`.
 ///

@@ -7,14 +7,14 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use omma_common::admin::Probes;
 use omma_common::limits::{
     DEFAULT_MAX_IMAGE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_VALUES,
     MAX_MESSAGE_BYTES, MAX_QUERIES, MAX_UPSERT_IMAGES,
 };
-use omma_common::rpc::InProcessChannel;
-use omma_common::serve::ConnectionLimits;
-use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
+use omma_server::admin::Probes;
+use omma_server::rpc::InProcessChannel;
+use omma_server::security::{PeerTlsArgs, PublicTlsArgs};
+use omma_server::serve::ConnectionLimits;
 
 use self::quotas::QuotaArgs;
 use crate::activities::Activities;

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use omma_common::backup;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
-use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
 use omma_proto::RpcStatus;
+use omma_server::fair::QuotaGuard;
+use omma_server::serve::ConnectInfo;
 use prost::Message;
 use tonic::Request;
 

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use futures::future::OptionFuture;
-use omma_common::admin::{Admin, Probes};
 use omma_common::shutdown::Shutdown;
-use omma_common::telemetry::TelemetryArgs;
+use omma_server::admin::{Admin, Probes};
+use omma_server::telemetry::TelemetryArgs;
 use tokio::net::TcpListener;
 use tower::BoxError;
 

@@ -29,7 +29,7 @@ pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
     TENANT_REQUESTS.with(&[label, outcome]).inc();
 }
 
-omma_common::metrics! {
+omma_server::metrics! {
     /// Rejected requests, by the resource that was exhausted.
     REJECTED_REQUESTS: Counters = Counters::with_label(
         "omma_coordinator_rejected_total",

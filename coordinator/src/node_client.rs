@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use omma_cluster::generation::Generation;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::Generation;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::rpc_span::RpcSpan;
-use omma_common::tls::Dialer;
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
-use omma_proto::internal::v1::recovery_service_client::RecoveryServiceClient;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as node};
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::recovery_service_client::RecoveryServiceClient;
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{self as node};
+use omma_server::rpc::PeerDialer;
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::Status;
@@ -205,7 +205,7 @@ impl NodeClient {
             result
         };
 
-        let mut rpc_span = RpcSpan::internal_client::<R>(&self.address);
+        let mut rpc_span = omma_server::rpc::client_span::<R>(&self.address);
         let result = attempt.instrument(rpc_span.span().clone()).await;
         let reason = result.as_ref().err().map(|failure| failure.error.reason);
         rpc_span.end(reason.map(|reason| (reason.code(), Some(reason))));
@@ -276,12 +276,12 @@ impl NodeClient {
 /// A pool of node clients by address. Clients are created on first use.
 #[derive(Debug)]
 pub(crate) struct NodePool {
-    dialer: Dialer,
+    dialer: PeerDialer,
     clients: Mutex<HashMap<String, Arc<NodeClient>>>,
 }
 
 impl NodePool {
-    pub(crate) fn new(dialer: Dialer) -> Self {
+    pub(crate) fn new(dialer: PeerDialer) -> Self {
         Self {
             dialer,
             clients: Mutex::new(HashMap::new()),
@@ -346,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_has_one_client() {
-        let nodes = NodePool::new(Dialer::default());
+        let nodes = NodePool::new(PeerDialer::default());
         let client = nodes.get("127.0.0.1:1").unwrap();
         assert!(Arc::ptr_eq(&client, &nodes.get("127.0.0.1:1").unwrap()));
         nodes.retain(&BTreeSet::new());
@@ -356,8 +356,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_unreachable_node_is_avoided() {
-        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default())).await;
-        let dialer = Dialer::default().with_in_process(Some(omma_common::rpc::InProcessChannel::new(None)));
+        assert_unreachable_node_is_avoided(&NodePool::new(PeerDialer::default())).await;
+        let dialer = PeerDialer::default().with_in_process(Some(omma_server::rpc::InProcessChannel::new(None)));
         assert_unreachable_node_is_avoided(&NodePool::new(dialer)).await;
     }
 

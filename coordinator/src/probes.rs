@@ -4,8 +4,8 @@
 
 use std::collections::HashMap;
 
-use omma_common::admin::HealthSource;
-use omma_common::metrics::Scrape;
+use omma_server::admin::HealthSource;
+use omma_server::metrics::Scrape;
 
 use crate::cluster_map::ClusterMap;
 use crate::context::Coordinator;

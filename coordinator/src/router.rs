@@ -12,7 +12,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
+use omma_proto_internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
 
 use crate::access::Restrict;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
-use omma_common::admin::{HealthSource, Probes};
-use omma_common::rpc::{RpcLayer, TracePolicy};
-use omma_common::serve::listen;
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::args::{http_port_security, peer_dialer, public_port_security};
+use omma_server::admin::{HealthSource, Probes};
+use omma_server::rpc::{RpcLayer, TracePolicy};
+use omma_server::security::{http_port_security, peer_dialer, public_port_security};
+use omma_server::serve::listen;
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;

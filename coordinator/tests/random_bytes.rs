@@ -32,7 +32,7 @@ fn rpcs() -> Vec<(String, bool)> {
     let mut rpcs = Vec::new();
     for set in sets {
         for file in prost_types::FileDescriptorSet::decode(set).unwrap().file {
-            for service in file.service.iter().filter(|_| file.package() != "omma.internal.v1") {
+            for service in &file.service {
                 for method in &service.method {
                     let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
                     rpcs.push((path, method.server_streaming()));

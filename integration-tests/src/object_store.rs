@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, ensure};
-use omma_common::tls::issue::CertificateAuthority;
+use omma_server::tls::issue::CertificateAuthority;
 
 use crate::folders::{build_flags, profile_folder, repository};
 

@@ -1,8 +1,8 @@
 //! Finds the shard group of an image in a node's copy of the metadata.
 
 use anyhow::{Context, Result};
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{Group, Metadata};
+use omma_cluster::slot::slot_of;
+use omma_proto_internal::v1::{Group, Metadata};
 
 /// Returns the shard group that owns the hash slot of `id`.
 pub fn group_of<'m>(metadata: &'m Metadata, id: &str) -> Result<&'m Group> {
@@ -18,7 +18,7 @@ pub fn group_of<'m>(metadata: &'m Metadata, id: &str) -> Result<&'m Group> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::SlotRange;
+    use omma_proto_internal::v1::SlotRange;
 
     #[test]
     fn each_slot_has_its_group() {

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anyhow::{Context, Result, ensure};
-use omma_common::schema::{self, Schema};
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
-use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{
+use omma_cluster::schema::{self, Schema};
+use omma_proto::v1::{Consistency, GetClusterStatusResponse, NodeState, NodeStatus};
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::placement_service_client::PlacementServiceClient;
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{
     GetImagesRequest, GetMetadataRequest, GroupHits, GroupQuery, GroupRequestHeader, Metadata, ObserveNodeRequest,
     ObserveNodeResponse, SearchGroupRequest,
 };
-use omma_proto::v1::{Consistency, GetClusterStatusResponse, NodeState, NodeStatus};
 
 use crate::client::channel;
 use crate::cluster::Cluster;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use omma_common::fetch;
+use omma_fetch as fetch;
 
 /// Environment variable with the path of an existing library.
 const LIBRARY_VARIABLE: &str = "OMMA_ONNXRUNTIME";

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use omma_common::tls::issue::{CertificateAuthority, IssuedCertificate};
-use omma_common::tls::{Dialer, PeerRole, PeerTls, ServerTrust};
+use omma_common::tls::{Dialer, ServerTrust};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
+use omma_server::tls::issue::{CertificateAuthority, IssuedCertificate};
+use omma_server::tls::{PeerRole, PeerTls};
 use tonic::transport::Channel;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -178,7 +179,7 @@ impl Secrets {
 
     /// Creates a channel to a shard node with the given TLS files.
     pub fn peer_channel_with(files: &PeerTls, address: &str) -> Result<Channel> {
-        let dialer = Dialer::peer(files)?;
+        let dialer = omma_server::rpc::PeerDialer::mutual_tls(files)?;
         Ok(dialer
             .endpoint(address)?
             .connect_timeout(Duration::from_secs(2))

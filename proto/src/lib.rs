@@ -1,7 +1,5 @@
-//! Generated code for Omma's protocol, written by `scripts/generate-protos`, with its [`codec`] and its [`json`] form.
-//!
-//! [`v1`] is the public API. [`internal::v1`] has the messages between nodes, and the formats of replicated commands
-//! and stored log entries.
+//! The public API, [`v1`], as `scripts/generate-protos` writes it, with its [`codec`] and its [`json`] form. This crate
+//! uses no other crate of Omma.
 //!
 //! ```
 //! use omma_proto::v1::{Query, filter::Condition, query::Target};
@@ -28,49 +26,7 @@ pub mod v1 {
     include!("generated/omma.v1.rs");
 }
 
-/// The protocol between nodes, package `omma.internal.v1`.
-pub mod internal {
-    /// Version 1.
-    pub mod v1 {
-        include!("generated/omma.internal.v1.rs");
-    }
-}
-
-/// All .proto files as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
+/// The public .proto files and their imports as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");
 
 pub use tonic_types::Status as RpcStatus;
-
-#[cfg(test)]
-mod tests {
-    use std::path::{Path, PathBuf};
-
-    /// All .proto files below `folder`, sorted.
-    fn find_proto_files(folder: &Path) -> Vec<PathBuf> {
-        let mut files = Vec::new();
-        for entry in std::fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            match path.extension() {
-                _ if path.is_dir() => files.extend(find_proto_files(&path)),
-                Some(extension) if extension == "proto" => files.push(path),
-                _ => {}
-            }
-        }
-        files.sort();
-        files
-    }
-
-    #[test]
-    fn the_code_was_generated_from_these_protos() {
-        let mut digest = blake3::Hasher::new();
-        for file in find_proto_files(Path::new(env!("CARGO_MANIFEST_DIR"))) {
-            digest.update(&std::fs::read(file).unwrap());
-        }
-        let hint = "the protocol has changed: run scripts/generate-protos";
-        assert_eq!(
-            digest.finalize().to_hex().as_str(),
-            include_str!("generated/digest"),
-            "{hint}"
-        );
-    }
-}

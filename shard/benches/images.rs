@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use omma_common::embeddings::Embeddings;
-use omma_common::plan;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::plan;
 use omma_common::vector::to_bytes;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{UpsertRecord, UpsertRecords};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{UpsertRecord, UpsertRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
 use omma_shard::images::{ImageState, IndexingConfig, command};
 use omma_shard::search::{SearchOptions, execute};

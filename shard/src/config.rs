@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use omma_common::admin::Probes;
 use omma_common::cpu::core_count;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
-use omma_common::rpc::InProcessChannel;
-use omma_common::serve::ConnectionLimits;
-use omma_common::tls::args::PeerTlsArgs;
+use omma_server::admin::Probes;
+use omma_server::rpc::InProcessChannel;
+use omma_server::security::PeerTlsArgs;
+use omma_server::serve::ConnectionLimits;
 
 use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;

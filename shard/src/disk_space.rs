@@ -11,7 +11,7 @@
 
 use std::path::{Path, PathBuf};
 
-use omma_proto::internal::v1::DiskSpaceLevel;
+use omma_proto_internal::v1::DiskSpaceLevel;
 use rustix::fs::{StatVfs, statvfs};
 
 /// Too little disk space is free.

@@ -87,7 +87,7 @@ mod tests {
 
         #[test]
         fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
-            let _ = read_message::<omma_proto::internal::v1::StoredRecord>("x", &bytes);
+            let _ = read_message::<omma_proto_internal::v1::StoredRecord>("x", &bytes);
             let _ = read_u64("x", &bytes);
         }
     }

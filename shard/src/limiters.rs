@@ -9,7 +9,7 @@ mod bulk_pacer;
 use std::sync::Arc;
 
 use omma_common::cpu::core_count;
-use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
+use omma_server::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use tokio::sync::Semaphore;
 
 use self::bulk_pacer::BulkPacer;

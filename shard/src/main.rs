@@ -3,10 +3,10 @@
 #![forbid(unsafe_code)]
 
 use clap::Parser;
-use omma_common::admin::{Admin, Probes};
 use omma_common::shutdown::Shutdown;
-use omma_common::telemetry::TelemetryArgs;
 use omma_encoder::exit_process;
+use omma_server::admin::{Admin, Probes};
+use omma_server::telemetry::TelemetryArgs;
 use omma_shard::{EncoderNodeArgs, ShardArgs};
 
 /// Runs an Omma shard node, which stores, replicates and searches images, and computes their embeddings.

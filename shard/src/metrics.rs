@@ -1,6 +1,6 @@
 //! The counters and histograms of a shard node. [`crate::node`] adds gauges when the metrics are scraped.
 
-omma_common::metrics! {
+omma_server::metrics! {
     REJECTED: Counters = Counters::with_label(
         "omma_shard_rejected_total",
         "Requests rejected because a queue, or the disk, was full.",

@@ -8,9 +8,10 @@
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::Reason;
 use omma_common::models::{is_detector, is_ocr_model, recommended, strip_uncropped_suffix, supports_vector_space};
-use omma_common::schema::{FieldView, Schema, source};
+use omma_common::source;
 
 use super::manifest::collection_or_empty;
 use crate::exit::CliError;

@@ -7,8 +7,8 @@ use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributesValue, BackupImage, Collection};
+use omma_cluster::schema::built_in;
 use omma_common::error::Reason;
-use omma_common::schema::built_in;
 use prost::Message;
 
 use super::manifest::CollectionManifest;

@@ -2,9 +2,9 @@
 
 use omma_client::Omma;
 use omma_client::proto::Collection;
+use omma_cluster::schema;
 use omma_common::backup::unfinished_restore;
 use omma_common::error::Reason;
-use omma_common::schema;
 
 use super::layout::BackupId;
 use super::manifest::CollectionManifest;

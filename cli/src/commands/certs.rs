@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use omma_common::tls::PeerRole;
-use omma_common::tls::issue::{CertificateAuthority, IssueError};
+use omma_server::tls::PeerRole;
+use omma_server::tls::issue::{CertificateAuthority, IssueError};
 use serde_json::json;
 
 use super::Context;
@@ -121,8 +121,9 @@ fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> 
 
 #[cfg(test)]
 mod tests {
-    use omma_common::tls::args::{peer_dialer, peer_port_security};
-    use omma_common::tls::{PeerTls, PlaintextPolicy};
+    use omma_common::tls::PlaintextPolicy;
+    use omma_server::security::{peer_dialer, peer_port_security};
+    use omma_server::tls::PeerTls;
 
     use super::*;
     use crate::output::Output;

@@ -2,8 +2,8 @@
 
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeValue, Image};
+use omma_cluster::schema::built_in;
 use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE};
-use omma_common::schema::built_in;
 use prost_types::Timestamp;
 
 use crate::table::Column;

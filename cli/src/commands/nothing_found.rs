@@ -5,7 +5,7 @@ use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
 use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
-use omma_common::schema::Schema;
+use omma_cluster::schema::Schema;
 use omma_proto::v1::query::Target;
 
 use crate::exit::CliError;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use omma_client::Omma;
 use omma_client::proto::{GetClusterStatusResponse, SyncState};
-use omma_common::telemetry::DEFAULT_FILTER;
+use omma_server::telemetry::DEFAULT_FILTER;
 use tokio::time::Instant;
 
 use super::child::ServerProcess;

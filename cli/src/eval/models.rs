@@ -1,7 +1,7 @@
 //! Selects the models and model combinations to evaluate. A collection stores each model's embeddings in a field.
 
 use omma_client::proto::{Collection, FieldState, WeightedField};
-use omma_common::schema::{FieldView, Schema};
+use omma_cluster::schema::{FieldView, Schema};
 
 use crate::commands::search::parse_weighted_field;
 use crate::text::format_thousands;

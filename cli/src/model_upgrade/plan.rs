@@ -3,8 +3,8 @@
 use clap::Args;
 use clap::builder::FalseyValueParser;
 use omma_client::proto::Collection;
+use omma_cluster::schema::Schema;
 use omma_common::models::SIGLIP2;
-use omma_common::schema::Schema;
 
 use super::{ModelUpgrade, report_fallback};
 use crate::args::EncoderArgs;

@@ -89,7 +89,7 @@ impl Store {
             name: FIELD.into(),
             id: 16,
             kind: FieldKind::Vector.into(),
-            source: omma_common::schema::source::MODEL.into(),
+            source: omma_common::source::MODEL.into(),
             vector_space: vector_space.clone(),
             model: "fake".into(),
             state: FieldState::Ready.into(),

@@ -47,7 +47,7 @@ pub(super) fn prefers_incoming_time(incoming: &Attributes, existing: &Attributes
 }
 
 /// Whether two timestamps, in seconds, could be the same moment in different time zones.
-pub(crate) fn differ_only_by_time_zone(first: i64, second: i64) -> bool {
+pub fn differ_only_by_time_zone(first: i64, second: i64) -> bool {
     let difference = first.abs_diff(second);
     let remainder = difference % ZONE_STEP_SECONDS;
     let seconds_from_nearest_offset = remainder.min(ZONE_STEP_SECONDS - remainder);

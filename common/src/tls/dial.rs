@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
@@ -13,15 +12,11 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
-use super::files::{PeerConfigs, PeerTls, ServerTrust};
 use super::plaintext::PlaintextPolicy;
-use super::reloadable::Reloadable;
+use super::trust::ServerTrust;
 use super::{SecurityError, alpn};
-use crate::generation::Generation;
-#[cfg(feature = "server")]
-use crate::rpc::InProcessChannel;
 
 /// An address that cannot be used for a connection.
 #[derive(Debug, thiserror::Error)]
@@ -59,87 +54,41 @@ impl From<DialError> for std::io::Error {
     }
 }
 
-/// Opens connections in plaintext, with mutual TLS between cluster nodes (peers), or with TLS from a client to the
-/// public API. Clones share the certificates, which are reloaded when their files change. Reloaded certificates apply
-/// only to new connections.
-#[derive(Debug, Clone)]
+/// Opens connections in plaintext or with TLS. Clones share the certificates, which are reloaded when their files
+/// change. Reloaded certificates apply only to new connections.
+#[derive(Clone)]
 pub struct Dialer {
     mode: DialMode,
-    generation: Generation,
-    #[cfg(feature = "server")]
-    in_process: Option<InProcessChannel>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 enum DialMode {
     Plain(PlaintextPolicy),
-    Peer(Reloadable<PeerConfigs>),
-    Client(Reloadable<ClientConfig>),
+    Tls(Arc<dyn Fn() -> Arc<ClientConfig> + Send + Sync>),
 }
 
-impl Default for Dialer {
-    fn default() -> Self {
-        Self::plain(PlaintextPolicy::Loopback)
+impl std::fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.mode {
+            DialMode::Plain(plaintext) => write!(f, "Dialer({plaintext:?})"),
+            DialMode::Tls(_) => f.write_str("Dialer(Tls)"),
+        }
     }
 }
 
 impl Dialer {
-    fn new(mode: DialMode) -> Self {
+    /// Creates a dialer that connects without TLS, to the addresses that `plaintext` allows.
+    pub fn plain(plaintext: PlaintextPolicy) -> Self {
         Self {
-            mode,
-            generation: Generation::default(),
-            #[cfg(feature = "server")]
-            in_process: None,
+            mode: DialMode::Plain(plaintext),
         }
     }
 
-    /// Makes connections to a shard node in this process bypass the network.
-    #[cfg(feature = "server")]
-    pub fn with_in_process(self, in_process: Option<InProcessChannel>) -> Self {
-        Self { in_process, ..self }
-    }
-
-    /// Returns the channel to the shard node at `address`, if that node runs in this process.
-    #[cfg(feature = "server")]
-    pub fn in_process(&self, address: &str) -> Option<&InProcessChannel> {
-        self.in_process.as_ref().filter(|channel| channel.serves(address))
-    }
-
-    /// Returns the cluster generation that requests to shard nodes must carry. Clones of the dialer share it.
-    pub fn generation(&self) -> &Generation {
-        &self.generation
-    }
-
-    /// Creates a lazily connected HTTP/2 channel to the shard node at `address`. Keepalive pings detect an unresponsive
-    /// node within 2 seconds plus `ping_timeout`.
-    ///
-    /// # Errors
-    /// Fails if `address` is invalid.
-    pub fn node_channel(&self, address: &str, ping_timeout: Duration) -> Result<Channel, InvalidAddress> {
-        let endpoint = self
-            .endpoint(address)?
-            .connect_timeout(Duration::from_secs(1))
-            .http2_keep_alive_interval(Duration::from_secs(2))
-            .keep_alive_timeout(ping_timeout)
-            .keep_alive_while_idle(true)
-            // Flow control windows, in bytes. A stream's window is smaller than the connection's, so that a single
-            // large transfer cannot block the other streams.
-            .initial_stream_window_size(4 << 20)
-            .initial_connection_window_size(16 << 20);
-        Ok(endpoint.connect_with_connector_lazy(self.clone()))
-    }
-
-    /// Creates a dialer that connects without TLS, to the addresses that `plaintext` allows.
-    pub fn plain(plaintext: PlaintextPolicy) -> Self {
-        Self::new(DialMode::Plain(plaintext))
-    }
-
-    /// Creates a dialer with which coordinators and shard nodes connect to shard nodes over mutual TLS.
-    ///
-    /// # Errors
-    /// Fails if the files are unreadable or invalid.
-    pub fn peer(files: &PeerTls) -> Result<Self, SecurityError> {
-        Ok(Self::new(DialMode::Peer(files.watch()?)))
+    /// Creates a dialer that connects with TLS. It calls `config` for each connection.
+    pub fn tls(config: impl Fn() -> Arc<ClientConfig> + Send + Sync + 'static) -> Self {
+        Self {
+            mode: DialMode::Tls(Arc::new(config)),
+        }
     }
 
     /// Creates a dialer with which clients connect to coordinators over TLS.
@@ -147,7 +96,8 @@ impl Dialer {
     /// # Errors
     /// Fails if the certificate authorities cannot be read.
     pub fn client(trust: &ServerTrust) -> Result<Self, SecurityError> {
-        Ok(Self::new(DialMode::Client(trust.watch(alpn())?)))
+        let config = trust.watch(alpn())?;
+        Ok(Self::tls(move || config.get()))
     }
 
     /// Creates an endpoint for `address` (`host:port`). It must be connected with this dialer as its connector.
@@ -173,17 +123,11 @@ impl Dialer {
     fn tls_config(&self) -> Option<Arc<ClientConfig>> {
         match &self.mode {
             DialMode::Plain(_) => None,
-            DialMode::Peer(configs) => Some(configs.get().client.clone()),
-            DialMode::Client(config) => Some(config.get()),
+            DialMode::Tls(config) => Some(config()),
         }
     }
 
     async fn connect(self, uri: Uri) -> std::io::Result<TokioIo<MaybeTlsStream>> {
-        #[cfg(feature = "server")]
-        if let Some(channel) = uri.authority().and_then(|address| self.in_process(address.as_str())) {
-            return Ok(TokioIo::new(Box::new(channel.connect()?)));
-        }
-
         let missing_host = || std::io::Error::new(std::io::ErrorKind::InvalidInput, "the address has no host");
         let host = uri
             .host()

@@ -5,10 +5,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
-use super::reload_failure::ReloadedFiles;
-
 /// How often the files are checked for changes. Tests use a short interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 5 } else { 2000 });
+
+/// A kind of file that a [`Reloadable`] watches.
+pub trait WatchedFiles: Send + 'static {
+    /// Returns how log messages refer to the files, such as "the API keys".
+    fn description(&self) -> &'static str;
+
+    /// Is told after each reload since when reloads have been failing. `None` means that the reload succeeded.
+    fn set_failed_since(&self, _since: Option<SystemTime>) {}
+}
 
 /// The latest valid version of a value that is loaded from files. Clones share the value. The polling thread exits
 /// after the last clone is dropped.
@@ -28,13 +35,13 @@ impl<T> std::fmt::Debug for Reloadable<T> {
 
 impl<T: Send + Sync + 'static> Reloadable<T> {
     /// Loads the value now, and reloads it within two seconds after any of `files` changes. If a reload fails, the
-    /// previous value stays in use, and the failure is logged and exported as a metric. The reload is then retried
+    /// previous value stays in use, and the failure is logged and reported to `kind`. The reload is then retried
     /// every two seconds, because a remedy such as `chmod` does not count as a change.
     ///
     /// # Errors
     /// Returns the error of the initial load.
     pub fn watch_files<E: std::error::Error + Send + 'static>(
-        kind: ReloadedFiles,
+        kind: impl WatchedFiles,
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> Result<Self, E> {
@@ -48,7 +55,7 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
     /// # Errors
     /// Returns the error of the initial load.
     pub fn watch_files_with_fallback<E: std::error::Error + Send + 'static>(
-        kind: ReloadedFiles,
+        kind: impl WatchedFiles,
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, E> + Send + 'static,
         fallback: impl Fn() -> Option<T> + Send + 'static,
@@ -131,9 +138,9 @@ fn file_versions(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
     files.iter().map(version_of).collect()
 }
 
-#[cfg(all(test, feature = "server"))]
+#[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 
     use super::*;
 
@@ -148,15 +155,27 @@ mod tests {
         false
     }
 
-    /// Waits until the reload failure metric satisfies `expected`, and returns its value.
-    fn wait_for_metric(expected: impl Fn(i64) -> bool) -> i64 {
-        let metric_value = || {
-            crate::tls::reload_failure::RELOAD_FAILED_SINCE
-                .with(&["api_keys"])
-                .get()
-        };
-        eventually(|| expected(metric_value()));
-        metric_value()
+    /// Records the Unix time at which reloads began to fail, or 0.
+    #[derive(Clone, Default)]
+    struct Files(Arc<AtomicI64>);
+
+    impl WatchedFiles for Files {
+        fn description(&self) -> &'static str {
+            "the number"
+        }
+
+        fn set_failed_since(&self, since: Option<SystemTime>) {
+            let seconds = since.map_or(0, |time| time.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs());
+            self.0.store(seconds as i64, Ordering::SeqCst);
+        }
+    }
+
+    impl Files {
+        /// Waits until the recorded time satisfies `expected`, and returns it.
+        fn wait_for_report(&self, expected: impl Fn(i64) -> bool) -> i64 {
+            eventually(|| expected(self.0.load(Ordering::SeqCst)));
+            self.0.load(Ordering::SeqCst)
+        }
     }
 
     #[test]
@@ -169,26 +188,27 @@ mod tests {
             let file = file.clone();
             move || std::fs::read_to_string(&file).unwrap_or_default().parse::<u32>()
         };
-        let value = Reloadable::watch_files(ReloadedFiles::ApiKeys, vec![file.clone()], load).unwrap();
+        let files = Files::default();
+        let value = Reloadable::watch_files(files.clone(), vec![file.clone()], load).unwrap();
         let wait_for_value = |expected: u32| eventually(|| *value.get() == expected);
         assert!(wait_for_value(1));
 
         std::fs::write(&file, "no number").unwrap();
         std::thread::sleep(Duration::from_millis(50));
         assert_eq!(*value.get(), 1);
-        let first_failure = wait_for_metric(|since| since > 0);
+        let first_failure = files.wait_for_report(|since| since > 0);
 
         std::fs::write(&file, "no number either").unwrap();
         std::thread::sleep(Duration::from_millis(1100));
         assert_eq!(
-            wait_for_metric(|since| since > 0),
+            files.wait_for_report(|since| since > 0),
             first_failure,
             "the metric keeps the time of the first failure"
         );
 
         std::fs::write(&file, "23").unwrap();
         assert!(wait_for_value(23));
-        assert_eq!(wait_for_metric(|since| since == 0), 0);
+        assert_eq!(files.wait_for_report(|since| since == 0), 0);
 
         let weak_value = Arc::downgrade(&value.0);
         drop(value);
@@ -206,7 +226,7 @@ mod tests {
             1..5 => Err(std::io::Error::from(std::io::ErrorKind::PermissionDenied)),
             attempt => Ok(attempt),
         };
-        let value = Reloadable::watch_files(ReloadedFiles::JwtKeySet, vec![file.clone()], load).unwrap();
+        let value = Reloadable::watch_files(Files::default(), vec![file.clone()], load).unwrap();
 
         std::fs::write(&file, "").unwrap();
         assert!(eventually(|| *value.get() >= 5));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use omma_common::limits::MAX_WORDS;
-use omma_proto::internal::v1::{KeywordAttribute, KeywordQuery, KeywordTerm, TermExpansion};
+use omma_proto_internal::v1::{KeywordAttribute, KeywordQuery, KeywordTerm, TermExpansion};
 
 use crate::expansion::MIN_COMPOUND_PART_CHARS;
 use crate::normalize::lowercase;

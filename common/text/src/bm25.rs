@@ -7,7 +7,7 @@
 //! Term scores are quantized to integer *impacts*, so that their sum does not depend on the order of addition.
 
 use omma_common::attribute_keys::ID_ATTRIBUTE;
-use omma_proto::internal::v1::{KeywordAttribute, KeywordQuery, KeywordTerm};
+use omma_proto_internal::v1::{KeywordAttribute, KeywordQuery, KeywordTerm};
 
 use crate::expansion::MatchKind;
 use crate::settings::FOLDER;

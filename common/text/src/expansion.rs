@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use omma_proto::internal::v1::{KeywordTerm, TermExpansion};
 use omma_proto::v1::TextMatchKind;
+use omma_proto_internal::v1::{KeywordTerm, TermExpansion};
 use rust_stemmers::Stemmer;
 
 use crate::tokenizer::{self, Class, classify};

@@ -6,9 +6,9 @@ use std::cmp::Reverse;
 use omma_common::attribute_keys::{ID_ATTRIBUTE, string_values};
 use omma_common::file_attributes::Attributes;
 use omma_proto::attributes::exact_integer;
-use omma_proto::internal::v1::{KeywordAttribute, KeywordQuery};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{TermScore, TextMatch, TextMatchKind};
+use omma_proto_internal::v1::{KeywordAttribute, KeywordQuery};
 
 use crate::bm25::{Bm25, FieldNorm, TermMatch};
 use crate::document::{Document, Location};

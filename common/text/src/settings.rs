@@ -4,7 +4,7 @@ use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::PAGE_TEXT;
 use omma_common::frames::SUBTITLES;
-use omma_proto::internal::v1::KeywordAttribute;
+use omma_proto_internal::v1::KeywordAttribute;
 
 /// The name of the image ID in the public API.
 pub(crate) const PUBLIC_ID: &str = "id";

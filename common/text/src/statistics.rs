@@ -1,6 +1,6 @@
 //! Combines the BM25 statistics of the shard groups, and adds them to a query.
 
-use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm, TermExpansion};
+use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm, TermExpansion};
 
 /// A term that no image has weighs at least as much as a term in this fraction of the images.
 const ABSENT_TERM_FRACTION: f64 = 0.01;

@@ -2,8 +2,8 @@
 
 use omma_common::file_attributes::Attributes;
 use omma_proto::attributes::{integer, numbers, string, strings};
-use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics};
 use omma_proto::v1::TextMatchKind;
+use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics};
 use proptest::prelude::*;
 
 use super::*;

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::truncate_collection_name;
-use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_common::serve::ConnectInfo;
+use omma_server::log_limit::{LogLimit, LogPermit};
+use omma_server::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
 use self::details::Details;

@@ -6,10 +6,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
+use omma_cluster::schema::Schema;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{check_collection_name, truncate_collection_name};
-use omma_common::schema::Schema;
-use omma_common::serve::client_network;
+use omma_server::serve::client_network;
 
 use super::namespace::{Namespace, NamespaceView, Restrict};
 use super::scope::Scope;
@@ -259,7 +259,7 @@ pub(crate) struct ClientId(pub(crate) u64);
 impl ClientId {
     pub(crate) fn new(caller: &Caller, address: Option<SocketAddr>) -> Self {
         if let Some(tenant) = &caller.tenant {
-            return Self(omma_common::tenant::id(tenant));
+            return Self(omma_cluster::tenant::id(tenant));
         }
 
         let mut hasher = DefaultHasher::new();
@@ -337,7 +337,7 @@ mod tests {
 
         let mut caller = caller_in("a", "alice");
         caller.tenant = Some("acme".into());
-        assert_eq!(ClientId::new(&caller, None).0, omma_common::tenant::id("acme"));
+        assert_eq!(ClientId::new(&caller, None).0, omma_cluster::tenant::id("acme"));
     }
 
     fn caller(collections: &[&str]) -> Caller {

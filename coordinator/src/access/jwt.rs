@@ -11,8 +11,9 @@ use std::sync::Arc;
 use jsonwebtoken::dangerous::insecure_decode;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header, get_current_timestamp};
-use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_common::tls::{Reloadable, ReloadedFiles};
+use omma_common::tls::Reloadable;
+use omma_server::log_limit::{LogLimit, LogPermit};
+use omma_server::tls::ReloadedFiles;
 use quick_cache::sync::Cache;
 use serde_json::Value;
 

@@ -19,7 +19,8 @@ use std::time::SystemTime;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use omma_common::ids::check_collection_name;
-use omma_common::tls::{Reloadable, ReloadedFiles};
+use omma_common::tls::Reloadable;
+use omma_server::tls::ReloadedFiles;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 

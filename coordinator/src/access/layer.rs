@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
-use omma_common::serve::{ConnectInfo, hold_until_sent};
+use omma_server::fair::QuotaGuard;
+use omma_server::serve::{ConnectInfo, hold_until_sent};
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Request, Response};
 use tower::ServiceExt;

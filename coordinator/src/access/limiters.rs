@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use omma_common::cpu::core_count;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore, QuotaGuard};
+use omma_server::fair::{ClientSemaphores, FairQuota, FairSemaphore, QuotaGuard};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;

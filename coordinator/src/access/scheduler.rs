@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use omma_common::fair::ClientSemaphores;
+use omma_server::fair::ClientSemaphores;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 

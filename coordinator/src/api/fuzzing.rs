@@ -26,7 +26,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::path::PathBuf;
 
-    use omma_common::embeddings::Embeddings;
+    use omma_cluster::embeddings::Embeddings;
     use omma_proto::v1 as pb;
     use omma_proto::v1::query::Target;
 
@@ -84,7 +84,7 @@ mod tests {
         let query = query();
         let image = image();
         let filter = query.filter.clone();
-        let attributes = omma_common::schema::values::encode_attributes(image.attributes.clone(), Default::default());
+        let attributes = omma_cluster::schema::values::encode_attributes(image.attributes.clone(), Default::default());
         // "own" is the vector field for client-supplied embeddings in the fuzzer's collection.
         let values = [
             ("own", Embeddings::from(vec![0.6, 0.8]).to_value()),

@@ -3,16 +3,16 @@
 
 use std::time::{Duration, SystemTime};
 
-use omma_common::duplicates::state::read_matches;
+use omma_cluster::duplicates::state::read_matches;
+use omma_cluster::schema::built_in::DUPLICATE_MATCHES;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::built_in::DUPLICATE_MATCHES;
 use omma_common::session::Session;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     GroupImage, IdempotencyKey, JobEntry, ListGroupRequest, MetadataRejection, SetJobState, SkippedBy,
 };
-use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
 use super::rpc::propose::propose;
 use super::rpc::rejections::generic_rejection_error;
@@ -296,7 +296,7 @@ fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::JobProgress;
+    use omma_proto_internal::v1::JobProgress;
 
     use super::*;
 

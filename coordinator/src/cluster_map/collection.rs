@@ -3,10 +3,10 @@
 //! A field holds one value for each image, such as the embedding from one model. A regions field holds embeddings of
 //! parts of each image, and its `input` names the field that has the embedding of the whole image.
 
+use omma_cluster::schema::{self, FieldView, Schema};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::{self, FieldView, Schema};
-use omma_proto::internal::v1::GroupRequestHeader;
+use omma_proto_internal::v1::GroupRequestHeader;
 
 /// The metadata of a collection that is needed to serve requests.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use omma_cluster::slot::{SLOT_COUNT, slot_of};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::slot::{SLOT_COUNT, slot_of};
-use omma_proto::internal::v1::{
+use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
+use omma_proto_internal::v1::{
     DeletedCollectionEntry, Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange,
     SubscriptionEntry, SubscriptionKey,
 };
-use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
 
 use super::Collection;
 use crate::node_client::{NodeRequest, RequestKind};
@@ -339,7 +339,7 @@ pub(crate) fn slot_count(slots: &[SlotRange]) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1 as node;
+    use omma_proto_internal::v1 as node;
     use proptest::prelude::*;
 
     use super::*;

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use omma_common::generation::{descends_from, generation_of, origin_of};
+use omma_cluster::generation::{descends_from, generation_of, origin_of};
 use parking_lot::Mutex;
 
 /// Returns the newest ID on the branch that was recovered first, which is the one that running coordinators follow.

@@ -11,7 +11,7 @@ use omma_common::limits::{
     MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
     MAX_PROJECTION_BYTES, MAX_SETTINGS_KIB, MAX_SUBSCRIPTION_BYTES,
 };
-use omma_proto::internal::v1::Quotas;
+use omma_proto_internal::v1::Quotas;
 
 use super::parse_in_range;
 

@@ -1,7 +1,7 @@
 //! The cluster status route. It adds this coordinator's request statistics to the RPC's response.
 
-use omma_common::rpc::latency_histograms;
 use omma_proto::v1 as pb;
+use omma_server::rpc::latency_histograms;
 use schemars::JsonSchema;
 use serde::Serialize;
 

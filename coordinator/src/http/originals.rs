@@ -9,8 +9,8 @@ use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{FairSemaphore, QuotaGuard};
 use omma_proto::v1 as pb;
+use omma_server::fair::{FairSemaphore, QuotaGuard};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -242,7 +242,7 @@ impl OriginalReader {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::fair::FairQuota;
+    use omma_server::fair::FairQuota;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, Path};
 use axum::http::{HeaderValue, Request, StatusCode};
 use axum::routing::{MethodFilter, get, on};
 use omma_common::error::ApiError;
-use omma_common::serve::ConnectInfo;
+use omma_server::serve::ConnectInfo;
 use schemars::SchemaGenerator;
 use tonic::Code;
 

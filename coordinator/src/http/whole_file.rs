@@ -2,14 +2,14 @@
 //! document or a deleted frame of a video would remain available through the pages or frames that are left.
 
 use axum::http::HeaderMap;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
-use omma_common::duplicates::FileAttributesView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, begins_with, ids};
 use omma_common::frames::{DURATION, END_SECOND, PAGE};
 use omma_common::ids::video_of;
-use omma_common::serve::ConnectInfo;
 use omma_proto::v1 as pb;
+use omma_server::serve::ConnectInfo;
 
 use super::error::RestError;
 use super::gateway::{Gateway, RestCall};

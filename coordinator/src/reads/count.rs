@@ -5,12 +5,12 @@ mod top_values;
 use std::collections::BTreeMap;
 
 use futures::FutureExt;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::attribute_keys::CountKey;
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
 
 use self::top_values::MergedCounts;
 use super::hidden;

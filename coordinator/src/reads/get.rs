@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use omma_cluster::schema::{FieldView, values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::{FieldView, values};
-use omma_proto::internal::v1::{self as node, GroupImage};
+use omma_proto_internal::v1::{self as node, GroupImage};
 
 use crate::cluster_map::ClusterMap;
 use crate::router::GroupReader;

@@ -2,14 +2,14 @@
 //!
 //! When duplicates are hidden, one image (the kept copy) stays visible, and the others are marked as hidden. A marked
 //! image whose kept copy no longer exists is an orphan, and must be visible again. The kept copy can be in any shard
-//! group, so the coordinator has to find the orphans. See [`omma_common::duplicates::hidden`].
+//! group, so the coordinator has to find the orphans. See [`omma_cluster::duplicates::hidden`].
 
-use omma_common::duplicates::hidden::{OrphanedKeys, hidden_conditions, mentions_hidden};
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::hidden::{OrphanedKeys, hidden_conditions, mentions_hidden};
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
-use omma_proto::internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
 use omma_proto::v1::Filter;
+use omma_proto_internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
 
 use crate::router::GroupReader;
 

@@ -5,15 +5,15 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_cluster::schema::Schema;
+use omma_cluster::schema::built_in::LAST_RESERVED_ID;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{begins_with, exists};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::Schema;
-use omma_common::schema::built_in::LAST_RESERVED_ID;
-use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
+use omma_proto_internal::v1::{self as node, GroupImage};
 use prost::Message;
 
 use super::missing::{MissingCounts, fields_used_by};

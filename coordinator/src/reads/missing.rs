@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::FieldId;
-use omma_common::schema::{FieldView, Schema};
 use omma_proto::v1::Filter;
 
 use crate::validate::filter::{negated_attributes, required_attributes};

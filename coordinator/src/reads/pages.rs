@@ -1,8 +1,8 @@
 //! Pagination helpers: page sizes, response size limits and page tokens.
 
+use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_cluster::schema::values::Values;
 use omma_common::error::ApiError;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
-use omma_common::schema::values::Values;
 use prost::Message;
 
 use crate::context::Context;

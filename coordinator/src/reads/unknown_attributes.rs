@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::filter::exists;
 use omma_proto::v1::Filter;
 

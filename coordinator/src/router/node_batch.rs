@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use futures::future::select_all;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{Group, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
+use omma_proto_internal::v1::{Group, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
 
 use super::GroupReader;
 use crate::cluster_map::ClusterMap;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupRequestHeader, PollEventsRequest, SubscriptionKey};
+use omma_proto_internal::v1::{GroupRequestHeader, PollEventsRequest, SubscriptionKey};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

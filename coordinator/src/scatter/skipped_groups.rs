@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::Group;
 use omma_proto::v1::Coverage;
+use omma_proto_internal::v1::Group;
 use parking_lot::Mutex;
 use tonic::Code;
 

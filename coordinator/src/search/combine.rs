@@ -9,7 +9,7 @@
 //! divided by the span of its scale. An image then matches the sum if it matches the targets on average.
 
 use omma_common::vector;
-use omma_proto::internal::v1::{Calibration, ScoreScale};
+use omma_proto_internal::v1::{Calibration, ScoreScale};
 
 /// The embedding of one target of a query.
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@
 //! embeddings in another field, its *base field*. Any other vector field is its own base field.
 
 use futures::StreamExt;
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::FieldView;
 use omma_common::vector;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;

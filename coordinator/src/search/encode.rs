@@ -12,15 +12,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::schema::{FieldView, values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
-use omma_common::schema::built_in::THUMBNAIL;
-use omma_common::schema::{FieldView, values};
 use omma_common::vector;
-use omma_proto::internal::v1::encode_text_response::Encoding;
-use omma_proto::internal::v1::{self as node, Calibration, ScoreScale};
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{self as pb, Filter, SearchTimings};
+use omma_proto_internal::v1::encode_text_response::Encoding;
+use omma_proto_internal::v1::{self as node, Calibration, ScoreScale};
 
 use super::combine::{self, WeightedEmbedding};
 use crate::metrics::ENCODE_SECONDS;

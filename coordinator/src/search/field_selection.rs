@@ -6,9 +6,9 @@
 
 use std::ops::RangeInclusive;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_VECTOR_FIELDS;
-use omma_common::schema::FieldView;
 use omma_proto::v1::WeightedField;
 use omma_proto::v1::weighted_target::Target;
 
@@ -124,7 +124,7 @@ fn resolve_fields<'a>(
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::source;
+    use omma_common::source;
     use omma_proto::v1::{Embedding, Field, FieldKind, FieldState};
 
     use super::*;

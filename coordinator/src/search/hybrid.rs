@@ -1,12 +1,12 @@
 //! Builds the retrievers of a plan: embeds the query's targets, and combines the result with its keywords.
 
 use futures::future::{join, join_all};
+use omma_cluster::plan;
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
-use omma_common::plan;
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1::ScoreScale;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
+use omma_proto_internal::v1::ScoreScale;
 
 use super::encode::{EncodedQuery, QueryEncoder};
 use super::field_selection::select_fields;

@@ -5,9 +5,9 @@
 use omma_common::error::ApiError;
 use omma_common::filter::{any_has_words, any_of};
 use omma_common::limits::MAX_WORDS;
-use omma_proto::internal::v1::KeywordQuery;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
+use omma_proto_internal::v1::KeywordQuery;
 use omma_text::{parse_clauses, without_exclusions};
 
 use super::keywords::{self, KeywordSource, Keywords};

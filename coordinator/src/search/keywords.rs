@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::plan;
-use omma_proto::internal::v1::{Bonus, GroupHit, KeywordAttribute, KeywordQuery, KeywordStatistics, ScoreScale};
+use omma_cluster::plan;
+use omma_proto_internal::v1::{Bonus, GroupHit, KeywordAttribute, KeywordQuery, KeywordStatistics, ScoreScale};
 use omma_text::{HYBRID_MIN_SCORE, QueryAnalyzer, Scorer, tokenize};
 
 use super::Plan;

@@ -9,8 +9,8 @@
 
 use std::time::Instant;
 
-use omma_common::plan::{self, Collapser, by_rank};
-use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
+use omma_cluster::plan::{self, Collapser, by_rank};
+use omma_proto_internal::v1::{GroupHit, GroupHits, GroupQuery};
 
 use super::plan::Ranking;
 

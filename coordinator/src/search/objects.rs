@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use omma_cluster::schema::FieldView;
+use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::error::{ApiError, Reason};
 use omma_common::models::is_detector;
-use omma_common::schema::FieldView;
-use omma_common::schema::built_in::THUMBNAIL;
-use omma_proto::internal::v1::EncodeImageRequest;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
+use omma_proto_internal::v1::EncodeImageRequest;
 
 use super::page::PlanResult;
 use super::{PageToken, SearchOptions, execute, plan_page};

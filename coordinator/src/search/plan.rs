@@ -7,12 +7,12 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use omma_cluster::plan::by_rank;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
-use omma_common::plan::by_rank;
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
 use omma_proto::v1::{Filter, Moment, ParsedQuery, SearchStep, SearchTimings};
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
 
 use super::report::FanOutReport;
 use super::stages::{MergeMoments, QueryStages};

@@ -4,12 +4,12 @@
 //! find and score images on each shard group, and of stages, which rerank or drop the merged hits on the coordinator.
 //! A hit's relevance is its score, calibrated to the range from 0 to 1.
 
-use omma_common::duplicates;
+use omma_cluster::duplicates;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::all_of;
-use omma_proto::internal::v1::{Collapse, GroupQuery};
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
+use omma_proto_internal::v1::{Collapse, GroupQuery};
 use prost::Message;
 
 use super::hybrid::{self, HybridPlan};

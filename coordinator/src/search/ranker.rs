@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use omma_cluster::schema::image::ImageSelection;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::schema::image::ImageSelection;
-use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery, SearchGroupRequest};
+use omma_proto_internal::v1::{GroupHit, GroupHits, GroupQuery, SearchGroupRequest};
 
 use super::merge::HitMerger;
 use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};

@@ -7,14 +7,14 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use omma_cluster::plan::{self, Collapser};
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_IDS, MAX_PAGE_BYTES};
-use omma_common::plan::{self, Collapser};
-use omma_common::schema::FieldView;
 use omma_common::vector::{normalize, to_bytes};
 use omma_learn::{Interest, nearest_neighbor};
-use omma_proto::internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
 
 use super::combine::{self, WeightedEmbedding};
 use super::page::{PageHit, PlanResult};

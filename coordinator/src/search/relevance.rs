@@ -4,7 +4,7 @@
 //! from the model's [`ScoreScale`]: the typical score of unrelated images, and the threshold from which an image counts
 //! as a match.
 
-use omma_proto::internal::v1::ScoreScale;
+use omma_proto_internal::v1::ScoreScale;
 
 /// The difference in logits between an unrelated image and the match threshold. It gives unrelated images a relevance
 /// of 0.05.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupHits, SearchGroupResponse};
 use omma_proto::v1::Coverage;
+use omma_proto_internal::v1::{GroupHits, SearchGroupResponse};
 
 use crate::metrics::PARTIAL_SEARCHES;
 use crate::reads::missing::MissingCounts;

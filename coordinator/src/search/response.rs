@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::filter::{all_of, exists};
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::GroupHit;
 
 use super::page::{PageHit, PlanResult};
 use super::plan::Ranking;

@@ -5,10 +5,10 @@
 //! lowest score that counts as a match. The model's scores are divided by the difference of the two, called the *span*.
 
 use bytes::Bytes;
-use omma_common::plan::{self, fusion};
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Fusion, GroupQuery, Retriever, ScoreScale, Signal};
+use omma_cluster::plan::{self, fusion};
+use omma_cluster::schema::FieldView;
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::{Fusion, GroupQuery, Retriever, ScoreScale, Signal};
 
 use super::Plan;
 use super::encode::{EncodedQuery, slowest_timings};

@@ -7,10 +7,10 @@
 
 use std::time::Instant;
 
+use omma_cluster::plan::previous_pages::fingerprint;
 use omma_common::error::{ApiError, Reason};
-use omma_common::plan::previous_pages::fingerprint;
-use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, SearchGroupRequest, SearchGroupResponse};
 use omma_proto::v1::SearchStep;
+use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics, SearchGroupRequest, SearchGroupResponse};
 use prost::Message;
 use tokio::sync::OnceCell;
 

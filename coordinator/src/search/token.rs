@@ -10,10 +10,10 @@ use std::time::SystemTime;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use omma_cluster::plan::previous_pages::{fingerprint, split_fingerprints};
 use omma_common::error::ApiError;
-use omma_common::plan::previous_pages::{fingerprint, split_fingerprints};
-use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::PreviousPages;
 use prost::Message;
 use prost_types::Timestamp;
 
@@ -161,7 +161,7 @@ impl PageToken {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::plan::value_fingerprints;
+    use omma_cluster::plan::value_fingerprints;
     use omma_proto::attributes::strings;
 
     use super::*;

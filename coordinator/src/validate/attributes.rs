@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::update::{byte_count, list_value_count};
+use omma_cluster::schema::{Schema, built_in};
 use omma_common::attribute_types::convert;
 use omma_common::error::ApiError;
 use omma_common::file_attributes;
 use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES};
-use omma_common::schema::update::{byte_count, list_value_count};
-use omma_common::schema::{Schema, built_in};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeDeclaration, AttributeValue};
 
@@ -315,7 +315,7 @@ mod tests {
                 id: "a".into(),
                 values: vec![BackupValue {
                     field: "omma.attributes".into(),
-                    value: omma_common::schema::values::encode_attributes(attributes, bytes::Bytes::new()),
+                    value: omma_cluster::schema::values::encode_attributes(attributes, bytes::Bytes::new()),
                 }],
                 ..BackupImage::default()
             };

@@ -8,13 +8,14 @@
 
 use std::collections::BTreeSet;
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::ApiError;
 use omma_common::limits::{
     MAX_ATTRIBUTE_NAME_BYTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_INPUT_DIMENSION,
 };
-use omma_common::schema::{FieldView, Schema, source};
-use omma_proto::internal::v1::FieldSource;
+use omma_common::source;
 use omma_proto::v1::Field;
+use omma_proto_internal::v1::FieldSource;
 
 use super::fields::check_settings_match_source;
 use super::{NamedLimit, attribute_name, bytes_at_most, check_entry_count, min_score, projection};

@@ -10,6 +10,7 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use omma_cluster::schema::{FieldView, Schema, built_in};
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
@@ -17,9 +18,9 @@ use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
 use omma_common::models::{
     is_embedding_model, is_ocr_model, is_uncropped_space, strip_uncropped_suffix, uncropped_space,
 };
-use omma_common::schema::{FieldView, Schema, built_in, source};
-use omma_proto::internal::v1::{FieldSource, Origin};
+use omma_common::source;
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, VectorSpace};
+use omma_proto_internal::v1::{FieldSource, Origin};
 
 use super::{derived, map_name_error, objects, projection, query_sample, resource_name};
 
@@ -73,7 +74,7 @@ pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> 
         *attribute = format!("{}.{attribute}", field.name);
     }
     if let Some(settings) = &field.objects {
-        field.attributes = omma_common::objects::attribute_names(&field.name, &settings.labels);
+        field.attributes = omma_cluster::objects::attribute_names(&field.name, &settings.labels);
     }
     check_name(
         &format!("{path}name"),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use omma_cluster::duplicates::hidden::count_hidden_conditions;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
-use omma_common::duplicates::hidden::count_hidden_conditions;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, convert_condition, not, parse_with};
 use omma_common::limits::{

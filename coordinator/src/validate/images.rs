@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::InvalidName;
 use omma_common::limits::{MAX_BOXES, MAX_FIELDS};
-use omma_common::schema::FieldView;
 use omma_common::{boxes, vector};
 use omma_proto::v1::NewImage;
 use omma_proto::v1::new_image::Data;

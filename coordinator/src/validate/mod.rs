@@ -238,7 +238,7 @@ pub(crate) mod tests {
             name: "default".into(),
             id: 16,
             kind: pb::FieldKind::Vector.into(),
-            source: omma_common::schema::source::MODEL.into(),
+            source: omma_common::source::MODEL.into(),
             model: "m".into(),
             vector_space: Some(VectorSpace {
                 id: "s".into(),

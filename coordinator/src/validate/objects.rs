@@ -1,12 +1,14 @@
 //! Validates everything that concerns object detection: new fields, queries, and restored values.
 
 use bytes::Bytes;
+use omma_cluster::objects;
+use omma_cluster::schema::FieldView;
+use omma_cluster::schema::values::Values;
+use omma_common::boxes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_OBJECT_LABELS, MAX_OBJECTS, MAX_QUERY_OBJECTS};
 use omma_common::models::is_detector;
-use omma_common::schema::values::Values;
-use omma_common::schema::{FieldView, source};
-use omma_common::{boxes, objects};
+use omma_common::source;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{DetectedObject, Field, FieldKind, Model, ObjectSettings, Query};
 
@@ -115,7 +117,7 @@ pub(super) fn is_valid_value(field: FieldView, value: &Bytes) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::Schema;
+    use omma_cluster::schema::Schema;
     use omma_proto::v1::ObjectQuery;
 
     use super::*;

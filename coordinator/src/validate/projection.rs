@@ -13,9 +13,10 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
-use omma_common::schema::{FieldView, Schema, source};
+use omma_common::source;
 use omma_common::vector;
 use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
 

@@ -3,9 +3,9 @@
 
 use std::collections::HashSet;
 
+use omma_cluster::schema::built_in;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_ATTRIBUTE_DECLARATIONS, MAX_TEXT_ATTRIBUTE_NAME_BYTES, MAX_TEXT_ATTRIBUTES};
-use omma_common::schema::built_in;
 use omma_proto::v1::{AttributeDeclaration, AttributeType};
 
 use super::{NamedLimit, attribute_name, bytes_at_most, check_entry_count, check_limit};

@@ -3,13 +3,13 @@
 //! An update may have a condition: a filter that the image must match for the update to apply. Besides the user's own
 //! attributes, an update can set file attributes, which hold metadata of the image file.
 
-use omma_common::duplicates::hidden::mentions_hidden;
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::hidden::mentions_hidden;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::BOXES;
 use omma_common::limits::{MAX_ATTRIBUTES, MAX_IDS};
-use omma_proto::internal::v1::AttributeLimits;
 use omma_proto::v1::{AttributeUpdate, Filter};
+use omma_proto_internal::v1::AttributeLimits;
 use prost::Message;
 
 use super::attributes::{check_file_attributes, check_reserved_name, check_user_attributes};

@@ -5,16 +5,16 @@
 //! all functions, `path` is the location of the validated value in the request, for error messages.
 
 use bytes::Bytes;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::image::timestamp_to_micros;
+use omma_cluster::schema::values::{self, Values, decode_bounded};
+use omma_cluster::schema::{FieldView, built_in};
 use omma_common::boxes;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
-use omma_common::schema::image::timestamp_to_micros;
-use omma_common::schema::values::{self, Values, decode_bounded};
-use omma_common::schema::{FieldView, built_in};
-use omma_proto::internal::v1::{RenameToken, StoredField, UpsertRecord};
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{AttributesValue, BackupImage, BackupValue, FieldKind, NewImage};
+use omma_proto_internal::v1::{RenameToken, StoredField, UpsertRecord};
 use prost::Message;
 
 use super::attributes::{check_attributes, check_file_attributes};

@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use omma_proto::v1::new_image::Data;
+use omma_proto_internal::v1 as node;
 use parking_lot::Mutex;
 use tonic::Status;
 

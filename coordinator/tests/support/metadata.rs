@@ -2,11 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::metadata_service_server::MetadataService;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::metadata_service_server::MetadataService;
 use tonic::{Request, Response, Status};
 
 use super::fake_node::FakeNode;

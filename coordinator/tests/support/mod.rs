@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use clap::Parser;
 use fake_node::FakeNode;
+use omma_cluster::slot::slot_of;
 use omma_common::shutdown::{Shutdown, Trigger, channel};
-use omma_common::slot::slot_of;
 use omma_coordinator::{Args, run};
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
-use omma_proto::internal::v1::shard_service_server::ShardServiceServer;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::metadata_service_server::MetadataServiceServer;
+use omma_proto_internal::v1::shard_service_server::ShardServiceServer;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};

@@ -5,16 +5,16 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values::{self, Values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values::{self, Values};
 use omma_common::vector;
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::shard_service_server::ShardService;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::shard_service_server::ShardService;
 use tonic::{Request, Response, Status};
 
 use super::fake_node::{FakeNode, embed, invalid_image_error};

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use omma_client::Omma;
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_proto::v1::*;
 use rand::RngExt;
 

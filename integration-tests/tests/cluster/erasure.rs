@@ -80,7 +80,7 @@ async fn store_photos(cluster: &Cluster, collection: &str) -> Result<Traces> {
 
 /// Returns the last bytes of an embedding as the store holds it.
 fn stored_form(embedding: &[f32]) -> Vec<u8> {
-    let value = omma_common::embeddings::Embeddings::from(embedding.to_vec()).to_value();
+    let value = omma_cluster::embeddings::Embeddings::from(embedding.to_vec()).to_value();
     value[value.len() - 16..].to_vec()
 }
 

@@ -15,9 +15,9 @@ use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::replicas::node_status;
 use omma_integration_tests::{admin, models};
-use omma_proto::internal::v1::EncodeImageRequest;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::v1::{GetClusterStatusResponse, Model, ModelStatus, UploadModelFileRequest};
+use omma_proto_internal::v1::EncodeImageRequest;
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 

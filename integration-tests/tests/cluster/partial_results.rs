@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, attributes, filter, image_from_content, query};
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{png, scene};

@@ -25,8 +25,8 @@ const REQUESTS_PER_RPC: usize = 100;
 /// Returns the path of each internal RPC, and whether it is server-streaming.
 fn internal_rpcs() -> Result<Vec<(String, bool)>> {
     let mut internal_rpcs = Vec::new();
-    for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS)?.file {
-        for service in file.service.iter().filter(|_| file.package() == "omma.internal.v1") {
+    for file in FileDescriptorSet::decode(omma_proto_internal::DESCRIPTORS)?.file {
+        for service in &file.service {
             for method in &service.method {
                 let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
                 internal_rpcs.push((path, method.server_streaming()));

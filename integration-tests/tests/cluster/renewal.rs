@@ -8,15 +8,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
 use omma_client::{IngestOptions, Omma, SearchOptions, image_from_embedding, query};
-use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::note;
 use omma_integration_tests::secrets::Secrets;
-use omma_proto::internal::v1::GetMetadataRequest;
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::v1::query::Target;
+use omma_proto_internal::v1::GetMetadataRequest;
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_server::tls::PeerRole;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 

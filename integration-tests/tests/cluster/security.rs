@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::{Reason, reason_of};
-use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, by_vector, channel, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
-use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
-use omma_proto::internal::v1::{DiscoverRequest, GetMetadataRequest, JoinRequest, VoteRequest};
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::raft_service_client::RaftServiceClient;
+use omma_proto_internal::v1::{DiscoverRequest, GetMetadataRequest, JoinRequest, VoteRequest};
+use omma_server::tls::PeerRole;
 use tonic::Code;
 use tonic::transport::Channel;
 

@@ -8,8 +8,8 @@ use omma_client::{
     CollectionChanges, CollectionOptions, ListOptions, Omma, SearchOptions, attribute_update, filter,
     image_from_content, query,
 };
+use omma_cluster::plan;
 use omma_common::error::Reason;
-use omma_common::plan;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::replicas;

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use omma_client::Omma;
 use omma_client::proto::{BackupImage, BackupValue};
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, unit_vector};

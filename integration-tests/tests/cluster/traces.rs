@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, SearchOptions, image_from_content, query};
-use omma_common::telemetry::TelemetryArgs;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::collector::{Collector, Span, children, tree};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::note;
+use omma_server::telemetry::TelemetryArgs;
 
 const COLLECTION: &str = "traces";
 /// Time limit for the spans. Servers send them every five seconds.

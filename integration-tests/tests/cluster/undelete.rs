@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use omma_cluster::plan;
 use omma_common::error::Reason;
-use omma_common::plan;
 use omma_integration_tests::admin;
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};

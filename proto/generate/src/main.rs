@@ -1,4 +1,5 @@
-//! Writes `proto/src/generated` from the .proto files: run `scripts/generate-protos` after a change of the protocol.
+//! Writes `proto/src/generated` and `proto/internal/src/generated` from the .proto files: run `scripts/generate-protos`
+//! after a change of the protocol.
 
 mod json;
 
@@ -10,17 +11,58 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 fn main() -> Result<()> {
     let proto_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     std::env::set_current_dir(&proto_dir)?;
-    let out_dir = Path::new("src/generated");
-    fs::create_dir_all(out_dir)?;
+    let public_dir = Path::new("src/generated");
+    let internal_dir = Path::new("internal/src/generated");
 
+    let public = compile(&["omma", "details"])?;
+    fs::write(public_dir.join("descriptors.bin"), public.encode_file_descriptor_set())?;
+    let mut prost = prost_config();
+    json::derive(&mut prost, &public.file_descriptor_set());
+    tonic_prost_build::configure()
+        .extern_path(".google.rpc", "::tonic_types::pb")
+        .extern_path(".omma.v1.Status", "::tonic_types::Status")
+        .codec_path("crate::codec::CheckedCodec")
+        .out_dir(public_dir)
+        .compile_fds_with_config(public.file_descriptor_set(), prost)?;
+
+    let mut internal = compile(&["internal"])?;
+    let mut files = internal.file_descriptor_set();
+    // The imported services are in the public crate.
+    for file in files.file.iter_mut().filter(|file| file.package() == "omma.v1") {
+        file.service.clear();
+    }
+    tonic_prost_build::configure()
+        .extern_path(".google.rpc", "::tonic_types::pb")
+        .extern_path(".omma.v1", "::omma_proto::v1")
+        .extern_path(".omma.v1.Status", "::tonic_types::Status")
+        .codec_path("omma_proto::codec::CheckedCodec")
+        .out_dir(internal_dir)
+        .compile_fds_with_config(files, prost_config())?;
+    let descriptors = internal.include_imports(false).encode_file_descriptor_set();
+    fs::write(internal_dir.join("descriptors.bin"), descriptors)?;
+
+    // Record a digest of the .proto files. A test recomputes it to detect outdated generated code.
+    let mut digest = blake3::Hasher::new();
+    for file in find_proto_files(".")? {
+        digest.update(&fs::read(file)?);
+    }
+    fs::write(internal_dir.join("digest"), digest.finalize().to_hex().as_str())?;
+    Ok(())
+}
+
+/// Parses the .proto files in `folders`, and their imports.
+fn compile(folders: &[&str]) -> Result<protox::Compiler> {
     // The folder `details` holds a copy of Google's error details, `google/rpc/error_details.proto`.
     let mut compiler = protox::Compiler::new(["details", "."])?;
     compiler.include_imports(true).include_source_info(true);
-    for folder in ["internal", "omma", "details"] {
+    for folder in folders {
         compiler.open_files(find_proto_files(folder)?)?;
     }
-    fs::write(out_dir.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    Ok(compiler)
+}
 
+/// Returns the settings that both packages share.
+fn prost_config() -> tonic_prost_build::Config {
     let mut prost = tonic_prost_build::Config::new();
     // Use `Bytes` for image files and embeddings, so that they are not copied out of the received frame.
     prost.bytes([
@@ -47,22 +89,7 @@ fn main() -> Result<()> {
     prost.btree_map(["."]);
     // `CheckedCodec` needs the name of a message type to find its descriptor.
     prost.enable_type_names();
-    json::derive(&mut prost, &compiler.file_descriptor_set());
-    prost.out_dir(out_dir);
-    tonic_prost_build::configure()
-        .extern_path(".google.rpc", "::tonic_types::pb")
-        .extern_path(".omma.v1.Status", "::tonic_types::Status")
-        .codec_path("crate::codec::CheckedCodec")
-        .out_dir(out_dir)
-        .compile_fds_with_config(compiler.file_descriptor_set(), prost)?;
-
-    // Record a digest of the .proto files. A test in omma-proto recomputes it to detect outdated generated code.
-    let mut digest = blake3::Hasher::new();
-    for file in find_proto_files(".")? {
-        digest.update(&fs::read(file)?);
-    }
-    fs::write(out_dir.join("digest"), digest.finalize().to_hex().as_str())?;
-    Ok(())
+    prost
 }
 
 /// All .proto files below `folder`, sorted.

@@ -402,3128 +402,6 @@ impl Consistency {
         }
     }
 }
-/// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
-/// values and 512 KiB. A parameter's value counts toward these limits each time it is used. The filter of a bulk update
-/// or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
-///
-/// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
-/// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list
-/// satisfies a comparison if any of its members does. If an attribute is missing or has an incomparable type, the
-/// comparison is false, and its negation is true. The values of `equals` and `in` are first converted to the attribute's
-/// declared type, if possible: see Collection.attribute_types.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Filter {
-    /// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
-    /// "_". Values are never parsed, so they need no quoting.
-    #[prost(btree_map = "string, message", tag = "11")]
-    pub parameters: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// The list for each "in $name". A list of strings or numbers may also be passed in parameters.
-    #[prost(btree_map = "string, message", tag = "12")]
-    pub list_parameters: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ValueList,
-    >,
-    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 14")]
-    pub condition: ::core::option::Option<filter::Condition>,
-}
-/// Nested message and enum types in `Filter`.
-pub mod filter {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Condition {
-        #[prost(message, tag = "1")]
-        Equals(super::EqualsCondition),
-        #[prost(message, tag = "2")]
-        In(super::InCondition),
-        #[prost(message, tag = "3")]
-        Range(super::RangeCondition),
-        #[prost(message, tag = "4")]
-        Exists(super::ExistsCondition),
-        /// Logical AND.
-        #[prost(message, tag = "5")]
-        AllOf(super::FilterList),
-        /// Logical OR.
-        #[prost(message, tag = "6")]
-        AnyOf(super::FilterList),
-        /// Logical NOT.
-        #[prost(message, tag = "7")]
-        Not(::prost::alloc::boxed::Box<super::Filter>),
-        /// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, `between`,
-        /// `in (…)`, `in $list`, `exists(…)`, `has words`, `begins with`, `within … km of (…)`, `and`, `or`, `not` and
-        /// parentheses. The name `id` refers to the image's ID. A nested expression is parsed on its own, so it cannot affect
-        /// the rest of the filter. An empty expression matches all images, and is only allowed at the top level or in all_of.
-        #[prost(string, tag = "8")]
-        Text(::prost::alloc::string::String),
-        #[prost(message, tag = "9")]
-        Within(super::WithinCondition),
-        #[prost(message, tag = "10")]
-        Ids(super::IdCondition),
-        /// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
-        /// a substring match: words are split at punctuation, and compared without case and accents, but are not stemmed.
-        /// The parts of a word or of a quoted phrase must be in order: "2019-07" matches "2019-07-03", but not "2019-03-07".
-        #[prost(message, tag = "13")]
-        HasWords(super::TextCondition),
-        /// Prefix match on a string, or on any string of a list. The prefix has 1 to 128 bytes, or up to 256 for IDs.
-        #[prost(message, tag = "14")]
-        BeginsWith(super::TextCondition),
-    }
-}
-impl ::prost::Name for Filter {
-    const NAME: &'static str = "Filter";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Filter".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Filter".into()
-    }
-}
-/// A list of values, which may be empty. Each value can have any type except a list.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ValueList {
-    #[prost(message, repeated, tag = "1")]
-    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
-}
-impl ::prost::Name for ValueList {
-    const NAME: &'static str = "ValueList";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ValueList".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ValueList".into()
-    }
-}
-/// Matches the images with these IDs. An empty list matches nothing.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IdCondition {
-    #[prost(string, repeated, tag = "1")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for IdCondition {
-    const NAME: &'static str = "IdCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.IdCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.IdCondition".into()
-    }
-}
-/// The operands of a string condition.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TextCondition {
-    /// The attribute to match. If empty, the condition applies to the image's ID.
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub text: ::prost::alloc::string::String,
-}
-impl ::prost::Name for TextCondition {
-    const NAME: &'static str = "TextCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.TextCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.TextCondition".into()
-    }
-}
-/// 1 to 64 filters.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FilterList {
-    #[prost(message, repeated, tag = "1")]
-    pub filters: ::prost::alloc::vec::Vec<Filter>,
-}
-impl ::prost::Name for FilterList {
-    const NAME: &'static str = "FilterList";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FilterList".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FilterList".into()
-    }
-}
-/// The attribute has this value, or is a list that contains it.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EqualsCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Any type except a list.
-    #[prost(message, optional, tag = "2")]
-    pub value: ::core::option::Option<AttributeValue>,
-}
-impl ::prost::Name for EqualsCondition {
-    const NAME: &'static str = "EqualsCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EqualsCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EqualsCondition".into()
-    }
-}
-/// The attribute equals one of the values.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Values of any type except lists. An empty list matches nothing.
-    #[prost(message, repeated, tag = "2")]
-    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
-}
-impl ::prost::Name for InCondition {
-    const NAME: &'static str = "InCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.InCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.InCondition".into()
-    }
-}
-/// The attribute is a number or a timestamp within the bounds, or a list with such a number. One bound may be absent.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RangeCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// An integer, a float or a timestamp.
-    #[prost(oneof = "range_condition::Lower", tags = "2, 3")]
-    pub lower: ::core::option::Option<range_condition::Lower>,
-    /// Must be comparable with the lower bound.
-    #[prost(oneof = "range_condition::Upper", tags = "4, 5")]
-    pub upper: ::core::option::Option<range_condition::Upper>,
-}
-/// Nested message and enum types in `RangeCondition`.
-pub mod range_condition {
-    /// An integer, a float or a timestamp.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Lower {
-        #[prost(message, tag = "2")]
-        GreaterThan(super::AttributeValue),
-        #[prost(message, tag = "3")]
-        AtLeast(super::AttributeValue),
-    }
-    /// Must be comparable with the lower bound.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Upper {
-        #[prost(message, tag = "4")]
-        LessThan(super::AttributeValue),
-        #[prost(message, tag = "5")]
-        AtMost(super::AttributeValue),
-    }
-}
-impl ::prost::Name for RangeCondition {
-    const NAME: &'static str = "RangeCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RangeCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RangeCondition".into()
-    }
-}
-/// The image has the attribute, with any type.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExistsCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ExistsCondition {
-    const NAME: &'static str = "ExistsCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ExistsCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ExistsCondition".into()
-    }
-}
-/// Geo radius match, by great-circle distance. A location named "place" consists of the numeric attributes
-/// "place.latitude" and "place.longitude", in degrees.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WithinCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// -90 to 90; north is positive.
-    #[prost(double, tag = "2")]
-    pub latitude: f64,
-    /// -180 to 180; east is positive.
-    #[prost(double, tag = "3")]
-    pub longitude: f64,
-    /// The radius. Must not be negative.
-    #[prost(double, tag = "4")]
-    pub meters: f64,
-}
-impl ::prost::Name for WithinCondition {
-    const NAME: &'static str = "WithinCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.WithinCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.WithinCondition".into()
-    }
-}
-/// Raises or lowers hits by their attributes, such as stock, popularity or age.
-///
-/// A boost has a *strength* from 0 to 1 for each image, and moves the image by its weight times that strength. The
-/// strength is 0 if the image lacks the attribute. For a list, the member with the highest strength counts. Set exactly
-/// one of filter, value, time_decay and value_decay.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Boost {
-    /// -3 to 3, on the scale of Hit.relevance, so that it has the same effect with every calibrated model. A weight of 1
-    /// lifts an unrelated image (0.05) to the rank of a match (0.5), and a match to the rank of a very good one (0.95).
-    /// Without calibration, 1 corresponds to a cosine similarity of 0.1. Default: 0.3.
-    #[prost(float, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub weight: ::core::option::Option<f32>,
-    /// The strength is 1 for the images that match this filter.
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub filter: ::core::option::Option<Filter>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: ::core::option::Option<ValueBoost>,
-    #[prost(message, optional, tag = "4")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub time_decay: ::core::option::Option<TimeDecay>,
-    #[prost(message, optional, tag = "5")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value_decay: ::core::option::Option<ValueDecay>,
-}
-impl ::prost::Name for Boost {
-    const NAME: &'static str = "Boost";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Boost".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Boost".into()
-    }
-}
-/// The strength grows with a numeric attribute, from 0 at min to 1 at max.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ValueBoost {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Default: 0.
-    #[prost(double, tag = "2")]
-    pub min: f64,
-    /// Must be greater than min.
-    #[prost(double, tag = "3")]
-    pub max: f64,
-    /// Grows with ln(1 + value - min) instead of linearly, which suits counts such as sales or views.
-    #[prost(bool, tag = "4")]
-    pub logarithmic: bool,
-}
-impl ::prost::Name for ValueBoost {
-    const NAME: &'static str = "ValueBoost";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ValueBoost".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ValueBoost".into()
-    }
-}
-/// The strength is 1 if a timestamp attribute equals origin, and halves with each half_life before or after it.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TimeDecay {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Must be positive.
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub half_life: ::core::option::Option<::prost_types::Duration>,
-    /// Default: the time at which the first page was requested.
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Time")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: ::core::option::Option<::prost_types::Timestamp>,
-}
-impl ::prost::Name for TimeDecay {
-    const NAME: &'static str = "TimeDecay";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.TimeDecay".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.TimeDecay".into()
-    }
-}
-/// The strength is 1 if a numeric attribute equals origin, and halves with each half_distance above or below it.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ValueDecay {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Must be positive.
-    #[prost(double, tag = "2")]
-    pub half_distance: f64,
-    #[prost(double, tag = "3")]
-    pub origin: f64,
-}
-impl ::prost::Name for ValueDecay {
-    const NAME: &'static str = "ValueDecay";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ValueDecay".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ValueDecay".into()
-    }
-}
-/// The parts of a hit's score. semantic, keywords and boosts add up to Hit.score.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Explanation {
-    /// The contribution of vector similarity. Hit.scores has the similarity in each field.
-    #[prost(float, tag = "1")]
-    pub semantic: f32,
-    /// The contribution of keyword matches.
-    #[prost(float, tag = "2")]
-    pub keywords: f32,
-    /// The contribution of each entry of Query.boosts, in the same order.
-    #[prost(float, repeated, tag = "3")]
-    pub boosts: ::prost::alloc::vec::Vec<f32>,
-    /// The query terms that match the image.
-    #[prost(message, repeated, tag = "4")]
-    pub terms: ::prost::alloc::vec::Vec<TermScore>,
-}
-impl ::prost::Name for Explanation {
-    const NAME: &'static str = "Explanation";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Explanation".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Explanation".into()
-    }
-}
-/// The BM25 score of one query term for one image.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TermScore {
-    /// The normalized word or phrase of the query.
-    #[prost(string, tag = "1")]
-    pub term: ::prost::alloc::string::String,
-    /// The attribute with the best match; "id" for the image's ID.
-    #[prost(string, tag = "2")]
-    pub attribute: ::prost::alloc::string::String,
-    /// The number of images in the collection that match the term.
-    #[prost(uint64, tag = "3")]
-    pub document_frequency: u64,
-    /// The inverse document frequency.
-    #[prost(float, tag = "4")]
-    pub idf: f32,
-    /// The term's BM25 score, before it is scaled to a share of Explanation.keywords.
-    #[prost(float, tag = "5")]
-    pub score: f32,
-}
-impl ::prost::Name for TermScore {
-    const NAME: &'static str = "TermScore";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.TermScore".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.TermScore".into()
-    }
-}
-/// The work of one step of a search. The steps and their counters are for diagnosis, and may change between versions.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchStep {
-    /// For example "encode", "keyword_statistics", "vector_search" or "facets".
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// For a step that runs in the shard groups, the sum over all groups.
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub duration: ::core::option::Option<::prost_types::Duration>,
-    /// For example "compared_vectors" or "candidates".
-    #[prost(btree_map = "string, uint64", tag = "3")]
-    pub counters: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
-}
-impl ::prost::Name for SearchStep {
-    const NAME: &'static str = "SearchStep";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchStep".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchStep".into()
-    }
-}
-/// Counts the hits of a result set by the values of an attribute, or by numeric ranges. Unless the total is capped, each
-/// count is the total of the same query with an additional filter for that value or range. See Query.include_total for
-/// the definition of the result set.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Facet {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// The maximum number of values to return: 1 to 1000; 0 means 10.
-    #[prost(uint32, tag = "2")]
-    pub max_values: u32,
-    /// Counts by ranges instead of by values: up to 100 ascending numbers. For example, 50 and 100 give the ranges below
-    /// 50, from 50 to below 100, and from 100.
-    #[prost(double, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub boundaries: ::prost::alloc::vec::Vec<f64>,
-}
-impl ::prost::Name for Facet {
-    const NAME: &'static str = "Facet";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Facet".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Facet".into()
-    }
-}
-/// The result of one Facet.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FacetCounts {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Ordered by descending count, and then by value. Empty if the facet has boundaries.
-    #[prost(message, repeated, tag = "2")]
-    pub values: ::prost::alloc::vec::Vec<FacetValue>,
-    /// In ascending order, including ranges without hits. Empty if the facet has no boundaries.
-    #[prost(message, repeated, tag = "3")]
-    pub ranges: ::prost::alloc::vec::Vec<FacetRange>,
-    /// Some values were omitted because of Facet.max_values or the size of the response.
-    #[prost(bool, tag = "4")]
-    pub truncated: bool,
-    /// The lowest number among the hits' values, for example for a price slider. Absent if no hit has a number.
-    #[prost(double, optional, tag = "5")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub min: ::core::option::Option<f64>,
-    /// The highest number among the hits' values. Absent if no hit has a number.
-    #[prost(double, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max: ::core::option::Option<f64>,
-}
-impl ::prost::Name for FacetCounts {
-    const NAME: &'static str = "FacetCounts";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FacetCounts".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FacetCounts".into()
-    }
-}
-/// The number of hits with one value.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FacetValue {
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: ::core::option::Option<AttributeValue>,
-    #[prost(uint32, tag = "2")]
-    pub count: u32,
-}
-impl ::prost::Name for FacetValue {
-    const NAME: &'static str = "FacetValue";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FacetValue".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FacetValue".into()
-    }
-}
-/// The number of hits in a numeric range.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
-pub struct FacetRange {
-    /// Absent for the first range.
-    #[prost(double, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at_least: ::core::option::Option<f64>,
-    /// Absent for the last range.
-    #[prost(double, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub less_than: ::core::option::Option<f64>,
-    #[prost(uint32, tag = "3")]
-    pub count: u32,
-}
-impl ::prost::Name for FacetRange {
-    const NAME: &'static str = "FacetRange";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FacetRange".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FacetRange".into()
-    }
-}
-/// The size of a result set.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Total {
-    #[prost(uint32, tag = "1")]
-    pub count: u32,
-    /// The query has more hits than Query.max_total, or its facets would have to examine too many images that are merged
-    /// or hidden. The count, the facets and the sorting then cover only the best hits.
-    #[prost(bool, tag = "2")]
-    pub capped: bool,
-}
-impl ::prost::Name for Total {
-    const NAME: &'static str = "Total";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Total".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Total".into()
-    }
-}
-/// What to search for.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Query {
-    /// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
-    /// images among them are excluded from the hits. If the model is calibrated (see Hit.relevance), a text target is
-    /// scaled to have the same influence as an image of equal weight.
-    #[prost(message, repeated, tag = "8")]
-    pub targets: ::prost::alloc::vec::Vec<WeightedTarget>,
-    /// The number of hits per page: 1 to 1000; 0 means 10.
-    #[prost(uint32, tag = "4")]
-    pub k: u32,
-    /// Omits hits with a lower score: -1 to 1.
-    #[prost(float, optional, tag = "5")]
-    pub min_score: ::core::option::Option<f32>,
-    /// Restricts the search to matching images. The search returns the best k of them, however selective the filter is.
-    #[prost(message, optional, tag = "6")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Limits the hits for each value of an attribute, for example to one per product.
-    #[prost(message, optional, tag = "9")]
-    pub group_by: ::core::option::Option<GroupBy>,
-    /// Trades latency for recall: 0.1 to 100. At 1, the search is calibrated for Collection.target_recall. Doubling the
-    /// value roughly doubles the work. 100 is an exact search. Default: 1.
-    #[prost(float, optional, tag = "10")]
-    pub accuracy: ::core::option::Option<f32>,
-    /// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
-    /// with FAILED_PRECONDITION if the model is not calibrated.
-    #[prost(float, optional, tag = "11")]
-    pub min_relevance: ::core::option::Option<f32>,
-    /// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
-    /// calibrated, equal weights have equal influence. Default: the collection's default field. If the query is text and
-    /// that field's model cannot embed text, the newest ready field with a text-capable model is used instead.
-    #[prost(message, repeated, tag = "12")]
-    pub fields: ::prost::alloc::vec::Vec<WeightedField>,
-    /// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
-    #[prost(bool, tag = "13")]
-    pub collapse_duplicates: bool,
-    /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. By default, a hidden image is omitted as long as
-    /// the copy that was kept in its place satisfies the filter and matches the same keywords.
-    #[prost(bool, tag = "14")]
-    pub include_hidden: bool,
-    /// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
-    /// Hit.verified.
-    #[prost(message, optional, tag = "15")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// Ignores the embeddings of regions: see Field.source. Text queries always ignore them.
-    #[prost(bool, tag = "16")]
-    pub without_regions: bool,
-    /// The weight of diversity in maximal marginal relevance (MMR): 0 to 1. With 0.5, diversity and score are equally
-    /// important. Hits are selected from 4 × k candidates, and are returned in the order of selection. Default: 0.
-    #[prost(float, optional, tag = "17")]
-    pub diversity: ::core::option::Option<f32>,
-    /// The weight of keyword matches in a hybrid search: 0 to 100. See Hit.matches. 0 gives a purely semantic search.
-    /// Default: 1.
-    #[prost(float, optional, tag = "18")]
-    pub text_weight: ::core::option::Option<f32>,
-    /// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
-    /// Otherwise the index leads directly from it to its neighbors, which overestimates the recall of new queries.
-    #[prost(bool, tag = "19")]
-    pub treat_as_unseen: bool,
-    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
-    /// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query
-    /// reports the result.
-    #[prost(bool, tag = "20")]
-    pub parse_dates: bool,
-    /// Text for keyword search (BM25) that is not embedded: up to 1000 bytes. It can accompany an image or an embedding,
-    /// or stand alone. It replaces the keywords of a text target. Words in quotation marks match only as a phrase, and
-    /// -word or -"a phrase" excludes the images that contain it.
-    #[prost(string, tag = "21")]
-    pub keywords: ::prost::alloc::string::String,
-    /// Up to 8 boosts, which reorder the hits. min_score and min_relevance apply before boosting.
-    #[prost(message, repeated, tag = "22")]
-    pub boosts: ::prost::alloc::vec::Vec<Boost>,
-    /// Returns the size of the result set in SearchResponse.total. Implied by facets and order_by.
-    #[prost(bool, tag = "23")]
-    pub include_total: bool,
-    /// Up to 16 facets of the result set.
-    #[prost(message, repeated, tag = "24")]
-    pub facets: ::prost::alloc::vec::Vec<Facet>,
-    /// Sorts the result set by an attribute instead of by score. Cannot be combined with diversity.
-    #[prost(message, optional, tag = "25")]
-    pub order_by: ::core::option::Option<OrderBy>,
-    /// The maximum size of the result set: 1 to 10,000; 0 means 1000.
-    #[prost(uint32, tag = "26")]
-    pub max_total: u32,
-    /// Returns Hit.explanation and SearchResponse.steps.
-    #[prost(bool, tag = "27")]
-    pub explain: bool,
-    /// Detects objects in the query image, and also searches for each of them: see SearchResponse.objects. The target must
-    /// be image or image_id, without a box. Not supported by BatchSearch.
-    #[prost(message, optional, boxed, tag = "28")]
-    pub objects: ::core::option::Option<::prost::alloc::boxed::Box<ObjectQuery>>,
-    /// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
-    /// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
-    /// frame. Moments are formed from the best max_total images. If that limit is reached and one video has more than 50
-    /// of them, a second retrieval adds up to max_total images, with at most 50 frames of each video. A page beyond these
-    /// moments fails with INVALID_ARGUMENT.
-    #[prost(bool, tag = "29")]
-    pub moments: bool,
-    /// Set either this or targets. Both may be absent if keywords is set.
-    #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
-    pub target: ::core::option::Option<query::Target>,
-}
-/// Nested message and enum types in `Query`.
-pub mod query {
-    /// Set either this or targets. Both may be absent if keywords is set.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Target {
-        /// An image file. See NewImage.content.
-        #[prost(bytes, tag = "1")]
-        Image(::prost::bytes::Bytes),
-        /// A query vector. `fields` may name at most one field to search, and defaults to Collection.embedding_field.
-        #[prost(message, tag = "2")]
-        Embedding(super::Embedding),
-        /// The ID of a stored image ("more like this"). That image is excluded from the hits.
-        #[prost(string, tag = "3")]
-        ImageId(::prost::alloc::string::String),
-        /// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
-        /// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
-        /// matches. Dates are ordinary text unless parse_dates is set. See keywords for the syntax.
-        #[prost(string, tag = "7")]
-        Text(::prost::alloc::string::String),
-    }
-}
-impl ::prost::Name for Query {
-    const NAME: &'static str = "Query";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Query".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Query".into()
-    }
-}
-/// Sorts hits by a number, a timestamp or a string. A list is sorted by the member that comes first. Hits without the
-/// attribute come last, and ties are ordered by ID.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OrderBy {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub descending: bool,
-}
-impl ::prost::Name for OrderBy {
-    const NAME: &'static str = "OrderBy";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.OrderBy".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.OrderBy".into()
-    }
-}
-/// Which objects to detect in a query image.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ObjectQuery {
-    /// The field whose detector and labels to use. Default: the newest field with the source "objects". If the collection
-    /// has none, labels must be set, and the cluster must have exactly one detector.
-    #[prost(string, tag = "1")]
-    pub field: ::prost::alloc::string::String,
-    /// Replaces the field's labels: see ObjectSettings.labels.
-    #[prost(string, repeated, tag = "2")]
-    pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
-    #[prost(float, optional, tag = "3")]
-    pub min_score: ::core::option::Option<f32>,
-    /// Searches for only this many of the most prominent objects: 1 to 16; 0 means 8.
-    #[prost(uint32, tag = "4")]
-    pub max_objects: u32,
-}
-impl ::prost::Name for ObjectQuery {
-    const NAME: &'static str = "ObjectQuery";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ObjectQuery".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ObjectQuery".into()
-    }
-}
-/// An object in the query image, and the images that are similar to it.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ObjectHits {
-    /// See DetectedObject.
-    #[prost(string, tag = "1")]
-    pub label: ::prost::alloc::string::String,
-    #[prost(float, tag = "2")]
-    pub score: f32,
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// The first page of the same query with this box as Query.box, and without facets or a total.
-    #[prost(message, repeated, tag = "4")]
-    pub hits: ::prost::alloc::vec::Vec<Hit>,
-    /// Some hits were omitted, because the response would exceed 4 MiB. Search with the box to get them.
-    #[prost(bool, tag = "5")]
-    pub truncated: bool,
-}
-impl ::prost::Name for ObjectHits {
-    const NAME: &'static str = "ObjectHits";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ObjectHits".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ObjectHits".into()
-    }
-}
-/// A field in a query.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WeightedField {
-    /// See Field.name.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// 0.001 to 100. Default: 1.
-    #[prost(float, optional, tag = "2")]
-    pub weight: ::core::option::Option<f32>,
-}
-impl ::prost::Name for WeightedField {
-    const NAME: &'static str = "WeightedField";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.WeightedField".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.WeightedField".into()
-    }
-}
-/// One of several targets of a query.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WeightedTarget {
-    /// -100 to 100, but not 0. A negative weight penalizes similar images. Default: 1.
-    #[prost(float, optional, tag = "5")]
-    pub weight: ::core::option::Option<f32>,
-    /// See Query.box.
-    #[prost(message, optional, tag = "6")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    #[prost(oneof = "weighted_target::Target", tags = "1, 2, 3, 4")]
-    pub target: ::core::option::Option<weighted_target::Target>,
-}
-/// Nested message and enum types in `WeightedTarget`.
-pub mod weighted_target {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Target {
-        #[prost(bytes, tag = "1")]
-        Image(::prost::bytes::Bytes),
-        #[prost(message, tag = "2")]
-        Embedding(super::Embedding),
-        #[prost(string, tag = "3")]
-        ImageId(::prost::alloc::string::String),
-        #[prost(string, tag = "4")]
-        Text(::prost::alloc::string::String),
-    }
-}
-impl ::prost::Name for WeightedTarget {
-    const NAME: &'static str = "WeightedTarget";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.WeightedTarget".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.WeightedTarget".into()
-    }
-}
-/// Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
-/// with a list counts toward each of its members, and is omitted if any of them has reached the limit.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupBy {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// The maximum number of hits for each value: 1 to 1000; 0 means 1.
-    #[prost(uint32, tag = "2")]
-    pub max_hits: u32,
-}
-impl ::prost::Name for GroupBy {
-    const NAME: &'static str = "GroupBy";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GroupBy".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GroupBy".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    #[serde(skip)]
-    pub query: ::core::option::Option<Query>,
-    #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::EnumName::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    /// Accepts a result to which some shard groups did not contribute. By default, such a search fails with UNAVAILABLE.
-    #[prost(bool, tag = "5")]
-    pub allow_partial: bool,
-    /// Returns the attributes of each hit.
-    #[prost(bool, tag = "6")]
-    pub include_attributes: bool,
-    /// Returns only these attributes, file attributes and fields: up to 64. Implies include_attributes.
-    #[prost(string, repeated, tag = "7")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "8")]
-    pub include_thumbnail: bool,
-    /// The next_page_token of the previous page, which may come from BatchSearch. The collection and the query must be the
-    /// same, except for k and accuracy. Each page has the best images that no earlier page returned, so none is repeated
-    /// or skipped. group_by and collapse_duplicates apply across pages, while diversity and verification reorder each
-    /// page. An alias is resolved once, for the first page. Fails with INVALID_ARGUMENT unless the page begins within the
-    /// first 10,000 hits.
-    #[prost(string, tag = "9")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SearchRequest {
-    const NAME: &'static str = "SearchRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchResponse {
-    /// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
-    /// Query.order_by is set.
-    #[prost(message, repeated, tag = "1")]
-    pub hits: ::prost::alloc::vec::Vec<Hit>,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub coverage: ::core::option::Option<Coverage>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timings: ::core::option::Option<SearchTimings>,
-    /// The query words that are outside the model's vocabulary, and that match no hit as keywords.
-    #[prost(string, repeated, tag = "4")]
-    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
-    /// matches it, and boosts only if no hit is boosted, or with Query.explain.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The fields that were searched.
-    #[prost(string, repeated, tag = "6")]
-    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For each field that the query uses, the number of images in the collection that have no value
-    /// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
-    /// incomplete if this is not empty. The counts may be too high during resharding.
-    #[prost(btree_map = "string, uint64", tag = "7")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub missing_counts: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
-    /// Empty if there are no more hits. The page that a token leads to may be empty. The token does not
-    /// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
-    #[prost(string, tag = "8")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
-    #[prost(bool, tag = "9")]
-    pub truncated: bool,
-    /// The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
-    /// "price = '8'", or vice versa. Only set if no image matches the filter.
-    #[prost(string, repeated, tag = "10")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
-    #[prost(message, optional, tag = "11")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parsed_query: ::core::option::Option<ParsedQuery>,
-    /// The size of the result set: see Query.include_total. Only returned with the first page.
-    #[prost(message, optional, tag = "12")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub total: ::core::option::Option<Total>,
-    /// One for each entry of Query.facets, in the same order. Only returned with the first page.
-    #[prost(message, repeated, tag = "13")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub facets: ::prost::alloc::vec::Vec<FacetCounts>,
-    /// The work of each step, in the order of execution. Only returned with Query.explain.
-    #[prost(message, repeated, tag = "14")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub steps: ::prost::alloc::vec::Vec<SearchStep>,
-    /// The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page.
-    #[prost(message, repeated, tag = "15")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub objects: ::prost::alloc::vec::Vec<ObjectHits>,
-}
-impl ::prost::Name for SearchResponse {
-    const NAME: &'static str = "SearchResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchResponse".into()
-    }
-}
-/// The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ParsedQuery {
-    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
-    #[prost(string, tag = "1")]
-    pub date: ::prost::alloc::string::String,
-    /// The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date.
-    #[prost(string, tag = "2")]
-    pub filter: ::prost::alloc::string::String,
-    /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
-    #[prost(string, tag = "3")]
-    pub text: ::prost::alloc::string::String,
-    /// The words after "without", "no", "not" or "except". Images whose text has the negated word rank lower, but are not
-    /// excluded. Models ignore negations, so a client should send these words as a separate target with a negative weight.
-    #[prost(string, tag = "4")]
-    pub negated: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ParsedQuery {
-    const NAME: &'static str = "ParsedQuery";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ParsedQuery".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ParsedQuery".into()
-    }
-}
-/// One result of a search.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Hit {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
-    /// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
-    /// that names only colors scores 1. Keyword matches and boosts add to the score, so it can exceed 1.
-    #[prost(float, tag = "2")]
-    pub score: f32,
-    #[prost(btree_map = "string, message", tag = "3")]
-    pub attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
-    /// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
-    /// Boosts do not change it. Absent if the model is not calibrated, or if clients supply the embeddings.
-    #[prost(float, optional, tag = "4")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relevance: ::core::option::Option<f32>,
-    /// See Image.file_attributes and Image.fields. Both are returned with attributes.
-    #[prost(btree_map = "string, message", tag = "5")]
-    pub file_attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    #[prost(btree_map = "string, message", tag = "9")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub fields: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// The region or crop that produced the score. Absent if it was the whole image.
-    #[prost(message, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// Geometric verification found the query image in this hit's thumbnail, at `box`. Verified hits come first, regardless
-    /// of score. Verification only runs for a query with a single image, on up to 24 candidates. If the query has a box,
-    /// these are the top hits. Otherwise they are the hits with a region that scores almost as well as the best hit.
-    #[prost(bool, tag = "7")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub verified: bool,
-    /// For a recommendation: the ID of the liked image that it is based on.
-    #[prost(string, tag = "8")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub seed_id: ::prost::alloc::string::String,
-    /// The cosine similarity in each searched field before fusion, by field name. Region embeddings count as a separate
-    /// field. Empty if only one field was searched.
-    #[prost(btree_map = "string, float", tag = "10")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub scores: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        f32,
-    >,
-    /// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
-    #[prost(bytes = "vec", tag = "11")]
-    #[serde(with = "crate::json::Base64")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub thumbnail: ::prost::alloc::vec::Vec<u8>,
-    /// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
-    /// keywords, subtitles and page_text, Collection.text_attributes, and TEXT fields.
-    #[prost(message, repeated, tag = "12")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub matches: ::prost::alloc::vec::Vec<TextMatch>,
-    /// The parts of the score. Only returned with Query.explain.
-    #[prost(message, optional, tag = "13")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub explanation: ::core::option::Option<Explanation>,
-    /// See Image.objects. Returned with attributes, unless attribute_names omits the name of their field.
-    #[prost(message, repeated, tag = "14")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
-    /// The part of a video that this hit is the best frame of. Only returned with Query.moments, and only for a frame: an
-    /// image with an ID such as "cam2.mp4#t=94.0".
-    #[prost(message, optional, tag = "15")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub moment: ::core::option::Option<Moment>,
-}
-impl ::prost::Name for Hit {
-    const NAME: &'static str = "Hit";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Hit".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Hit".into()
-    }
-}
-/// A continuous part of a video that matches a query. Times are in seconds from the start of the video.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Moment {
-    /// The video's ID, such as "cam2.mp4".
-    #[prost(string, tag = "1")]
-    pub video: ::prost::alloc::string::String,
-    #[prost(double, tag = "2")]
-    pub start_second: f64,
-    /// The end of the last frame, or its start if it lacks the attribute end_second.
-    #[prost(double, tag = "3")]
-    pub end_second: f64,
-    /// The time of the best frame.
-    #[prost(double, tag = "4")]
-    pub best_second: f64,
-    /// The number of frames that were merged: at least 1.
-    #[prost(uint32, tag = "5")]
-    pub frame_count: u32,
-    /// The frames come from a live camera, and the times are Unix times.
-    #[prost(bool, tag = "6")]
-    pub live: bool,
-}
-impl ::prost::Name for Moment {
-    const NAME: &'static str = "Moment";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Moment".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Moment".into()
-    }
-}
-/// The keyword matches in one attribute or field.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TextMatch {
-    /// Name of the attribute or field; "id" for the image's ID.
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Up to 8 excerpts that contain a matching word, in their original spelling. An excerpt is delimited by spaces or
-    /// slashes: the query "0417" gives "IMG_0417.jpg".
-    #[prost(string, repeated, tag = "2")]
-    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The weakest kind of match among the words.
-    #[prost(enumeration = "TextMatchKind", tag = "3")]
-    #[serde(with = "crate::json::EnumName::<TextMatchKind>")]
-    pub kind: i32,
-}
-impl ::prost::Name for TextMatch {
-    const NAME: &'static str = "TextMatch";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.TextMatch".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.TextMatch".into()
-    }
-}
-/// Duration of each step, measured by the coordinator.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SearchTimings {
-    #[prost(message, optional, tag = "1")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub total: ::core::option::Option<::prost_types::Duration>,
-    /// The time to embed the query image, including the network. Zero for other queries.
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encode: ::core::option::Option<::prost_types::Duration>,
-    /// The part of encode that was spent on decoding and resizing.
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub decode: ::core::option::Option<::prost_types::Duration>,
-    /// The part of encode that was spent waiting for a batch.
-    #[prost(message, optional, tag = "4")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encode_queue: ::core::option::Option<::prost_types::Duration>,
-    /// The part of encode that was spent in the model.
-    #[prost(message, optional, tag = "5")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub inference: ::core::option::Option<::prost_types::Duration>,
-    /// Searches in all shard groups, which run in parallel.
-    #[prost(message, optional, tag = "6")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fan_out: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "7")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub merge: ::core::option::Option<::prost_types::Duration>,
-    /// The time for geometric verification, if it ran: see Hit.verified.
-    #[prost(message, optional, tag = "8")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rerank: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for SearchTimings {
-    const NAME: &'static str = "SearchTimings";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchTimings".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchTimings".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 64.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(skip)]
-    pub queries: ::prost::alloc::vec::Vec<Query>,
-    #[prost(enumeration = "Consistency", tag = "3")]
-    #[serde(with = "crate::json::EnumName::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "5")]
-    pub allow_partial: bool,
-    #[prost(bool, tag = "6")]
-    pub include_attributes: bool,
-    /// See SearchRequest.attribute_names.
-    #[prost(string, repeated, tag = "7")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "8")]
-    pub include_thumbnail: bool,
-}
-impl ::prost::Name for BatchSearchRequest {
-    const NAME: &'static str = "BatchSearchRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchResponse {
-    /// In the order of the request.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<BatchSearchResult>,
-}
-impl ::prost::Name for BatchSearchResponse {
-    const NAME: &'static str = "BatchSearchResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchSearchResult {
-    /// Absent if error is set.
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    pub response: ::core::option::Option<SearchResponse>,
-    #[prost(message, optional, tag = "2")]
-    #[serde(with = "crate::json::Failure")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: ::core::option::Option<::tonic_types::Status>,
-}
-impl ::prost::Name for BatchSearchResult {
-    const NAME: &'static str = "BatchSearchResult";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchSearchResult".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchSearchResult".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecommendRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The IDs of positive examples: at least one, and up to 1000 together with dislikes. Examples are excluded from the
-    /// hits.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The IDs of negative examples. Each is subtracted from the interest that is most similar to it.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See Query.k.
-    #[prost(uint32, tag = "4")]
-    pub k: u32,
-    #[prost(message, optional, tag = "5")]
-    pub filter: ::core::option::Option<Filter>,
-    /// The field to compare. Empty: the collection's default field.
-    #[prost(string, tag = "6")]
-    pub field: ::prost::alloc::string::String,
-    /// See Query.diversity. It applies within each interest.
-    #[prost(float, optional, tag = "7")]
-    pub diversity: ::core::option::Option<f32>,
-    /// See Query.collapse_duplicates.
-    #[prost(bool, tag = "8")]
-    pub collapse_duplicates: bool,
-    #[prost(enumeration = "Consistency", tag = "9")]
-    #[serde(with = "crate::json::EnumName::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "10")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "11")]
-    pub include_attributes: bool,
-    /// See SearchRequest.attribute_names.
-    #[prost(string, repeated, tag = "12")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "13")]
-    pub include_thumbnail: bool,
-    /// See SearchRequest.page_token. The likes and dislikes may change from page to page.
-    #[prost(string, tag = "14")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RecommendRequest {
-    const NAME: &'static str = "RecommendRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecommendRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecommendRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecommendResponse {
-    /// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is the similarity to the
-    /// interest that produced the hit.
-    #[prost(message, repeated, tag = "1")]
-    pub hits: ::prost::alloc::vec::Vec<Hit>,
-    /// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
-    /// if no like remains.
-    #[prost(string, repeated, tag = "2")]
-    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Name of the field that was compared.
-    #[prost(string, tag = "3")]
-    pub field: ::prost::alloc::string::String,
-    /// See SearchResponse.missing_counts.
-    #[prost(btree_map = "string, uint64", tag = "4")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub missing_counts: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        u64,
-    >,
-    /// See SearchResponse.unknown_attributes.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See SearchResponse.next_page_token.
-    #[prost(string, tag = "6")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// See SearchResponse.truncated.
-    #[prost(bool, tag = "7")]
-    pub truncated: bool,
-    /// See SearchResponse.mistyped_attributes.
-    #[prost(string, repeated, tag = "8")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for RecommendResponse {
-    const NAME: &'static str = "RecommendResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecommendResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecommendResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 64.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
-    /// The field whose vector space to use. The default is chosen as for Query.fields.
-    #[prost(string, tag = "3")]
-    pub field: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedRequest {
-    const NAME: &'static str = "EmbedRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedRequest".into()
-    }
-}
-/// Either an image file or a string.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EmbedInput {
-    /// See NewImage.content.
-    #[prost(bytes = "bytes", tag = "1")]
-    #[serde(with = "crate::json::Base64")]
-    pub image: ::prost::bytes::Bytes,
-    /// See Query.text.
-    #[prost(string, tag = "2")]
-    pub text: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedInput {
-    const NAME: &'static str = "EmbedInput";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedInput".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedInput".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedResponse {
-    /// In the order of the request.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<EmbedResult>,
-    /// Name of the field. Only embeddings of the same field can be compared.
-    #[prost(string, tag = "2")]
-    pub field: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EmbedResponse {
-    const NAME: &'static str = "EmbedResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EmbedResult {
-    /// A unit-length embedding. Absent if error is set, or if the model knows no word of the text. The built-in model
-    /// ignores color words.
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub embedding: ::core::option::Option<Embedding>,
-    /// See SearchResponse.unknown_words.
-    #[prost(string, repeated, tag = "2")]
-    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Failure")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: ::core::option::Option<::tonic_types::Status>,
-}
-impl ::prost::Name for EmbedResult {
-    const NAME: &'static str = "EmbedResult";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EmbedResult".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EmbedResult".into()
-    }
-}
-/// How a word matches a query word, from strongest to weakest.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum TextMatchKind {
-    Unspecified = 0,
-    /// The words differ at most in case and accents. Quoted words must match exactly.
-    Exact = 1,
-    /// Another form of the query word: it has the same stem, is a synonym, or is written with other separators.
-    Variant = 2,
-    /// The word begins with the query word.
-    Prefix = 3,
-    /// One letter is missing, added or wrong, or two are swapped.
-    Typo = 4,
-}
-impl TextMatchKind {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "TEXT_MATCH_KIND_UNSPECIFIED",
-            Self::Exact => "TEXT_MATCH_KIND_EXACT",
-            Self::Variant => "TEXT_MATCH_KIND_VARIANT",
-            Self::Prefix => "TEXT_MATCH_KIND_PREFIX",
-            Self::Typo => "TEXT_MATCH_KIND_TYPO",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "TEXT_MATCH_KIND_UNSPECIFIED" => Some(Self::Unspecified),
-            "TEXT_MATCH_KIND_EXACT" => Some(Self::Exact),
-            "TEXT_MATCH_KIND_VARIANT" => Some(Self::Variant),
-            "TEXT_MATCH_KIND_PREFIX" => Some(Self::Prefix),
-            "TEXT_MATCH_KIND_TYPO" => Some(Self::Typo),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod search_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Searches images by image, text or embedding.
-    #[derive(Debug, Clone)]
-    pub struct SearchServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl SearchServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> SearchServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SearchServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SearchServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Runs one query, and returns a page of hits.
-        pub async fn search(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Search",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
-        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
-        pub async fn batch_search(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/BatchSearch",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
-        /// contributes a proportional share of the hits.
-        pub async fn recommend(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Recommend",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
-        pub async fn embed(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SearchService/Embed",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod search_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
-    #[async_trait]
-    pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
-        /// Runs one query, and returns a page of hits.
-        async fn search(
-            &self,
-            request: tonic::Request<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
-        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
-        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
-        async fn batch_search(
-            &self,
-            request: tonic::Request<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        >;
-        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
-        /// contributes a proportional share of the hits.
-        async fn recommend(
-            &self,
-            request: tonic::Request<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        >;
-        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
-        async fn embed(
-            &self,
-            request: tonic::Request<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
-    }
-    /// Searches images by image, text or embedding.
-    #[derive(Debug)]
-    pub struct SearchServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SearchServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SearchServiceServer<T>
-    where
-        T: SearchService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.SearchService/Search" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::SearchRequest>
-                    for SearchSvc<T> {
-                        type Response = super::SearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/BatchSearch" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchSearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::BatchSearchRequest>
-                    for BatchSearchSvc<T> {
-                        type Response = super::BatchSearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchSearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::batch_search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchSearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/Recommend" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::RecommendRequest>
-                    for RecommendSvc<T> {
-                        type Response = super::RecommendResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecommendRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::recommend(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecommendSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SearchService/Embed" => {
-                    #[allow(non_camel_case_types)]
-                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
-                        type Response = super::EmbedResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EmbedRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::embed(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EmbedSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for SearchServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.SearchService";
-    impl<T> tonic::server::NamedService for SearchServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// A stored query.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Subscription {
-    /// Follows the rules for collection names. Unique within its collection.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The query text, if the query is text.
-    #[prost(string, tag = "2")]
-    pub text: ::prost::alloc::string::String,
-    /// The ID of the query image, if the query is a stored image.
-    #[prost(string, tag = "3")]
-    pub image_id: ::prost::alloc::string::String,
-    /// The field that is searched. Empty if the subscription only has a filter.
-    #[prost(string, tag = "4")]
-    pub field: ::prost::alloc::string::String,
-    /// Images with this score or a higher one match.
-    #[prost(float, tag = "5")]
-    pub min_score: f32,
-    /// The filter, as it was sent. Absent: all images.
-    #[prost(message, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Events are kept for this long, and deleted soon after.
-    #[prost(message, optional, tag = "7")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retention: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "8")]
-    #[serde(with = "crate::json::Time")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// See CreateSubscriptionRequest.appearance_gap.
-    #[prost(message, optional, tag = "9")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for Subscription {
-    const NAME: &'static str = "Subscription";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Subscription".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Subscription".into()
-    }
-}
-/// An image that has matched a subscription. It may have been changed or deleted since.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Event {
-    #[prost(string, tag = "1")]
-    pub image_id: ::prost::alloc::string::String,
-    /// See Hit.score. It is 1 if the subscription only has a filter.
-    #[prost(float, tag = "2")]
-    pub score: f32,
-    /// See Hit.box.
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// When the image was written, according to the server's clock.
-    #[prost(message, optional, tag = "4")]
-    #[serde(with = "crate::json::Time")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Resumes reading after this event.
-    #[prost(string, tag = "5")]
-    pub cursor: ::prost::alloc::string::String,
-    /// See Hit.relevance. Absent if the subscription only has a filter.
-    #[prost(float, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relevance: ::core::option::Option<f32>,
-    /// With include_attributes: the image's current attributes.
-    #[prost(btree_map = "string, message", tag = "7")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// With include_attributes: the image has since been deleted or has expired.
-    #[prost(bool, tag = "8")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub image_deleted: bool,
-}
-impl ::prost::Name for Event {
-    const NAME: &'static str = "Event";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Event".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Event".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CreateSubscriptionRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// See Subscription.name. A collection can have up to 1000 subscriptions, which may take 6 MiB including their
-    /// embeddings. The limit for the cluster is 12 MiB.
-    #[prost(string, tag = "2")]
-    pub subscription: ::prost::alloc::string::String,
-    /// The query: set one of image, text, image_id and embedding, or none to match by filter only. See Query. Color words
-    /// in the text become a filter.
-    #[prost(bytes = "bytes", tag = "3")]
-    #[serde(with = "crate::json::Base64")]
-    pub image: ::prost::bytes::Bytes,
-    #[prost(string, tag = "4")]
-    pub text: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub image_id: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "6")]
-    pub embedding: ::core::option::Option<Embedding>,
-    /// See Query.box.
-    #[prost(message, optional, tag = "7")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// The field to search. Its values must be computed during the write, not later by a job (see Field.background).
-    /// The default is the same as for a search.
-    #[prost(string, tag = "8")]
-    pub field: ::prost::alloc::string::String,
-    /// Up to 4 KiB.
-    #[prost(message, optional, tag = "9")]
-    pub filter: ::core::option::Option<Filter>,
-    /// See Query.min_score and Query.min_relevance. If neither is set, min_relevance is 0.5.
-    #[prost(float, optional, tag = "10")]
-    pub min_score: ::core::option::Option<f32>,
-    #[prost(float, optional, tag = "11")]
-    pub min_relevance: ::core::option::Option<f32>,
-    /// 1 second to 90 days. Default: 7 days.
-    #[prost(message, optional, tag = "12")]
-    #[serde(with = "crate::json::Seconds")]
-    pub retention: ::core::option::Option<::prost_types::Duration>,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "13")]
-    pub request_id: ::prost::alloc::string::String,
-    /// If set, readers get one event for each appearance in a video or camera stream, instead of one for each matching
-    /// frame. Two matching frames belong to the same appearance if they are consecutive, or at most this far apart in the
-    /// video. A frame is an image with the attributes `video` and `second`, and consecutive frames have consecutive values
-    /// of `page`. If the filter asks for a detector's label, an additional object with that label is a new appearance.
-    /// Other images are not affected. 0 seconds to 1 day.
-    #[prost(message, optional, tag = "14")]
-    #[serde(with = "crate::json::Seconds")]
-    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for CreateSubscriptionRequest {
-    const NAME: &'static str = "CreateSubscriptionRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CreateSubscriptionRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CreateSubscriptionRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CreateSubscriptionResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub subscription: ::core::option::Option<Subscription>,
-}
-impl ::prost::Name for CreateSubscriptionResponse {
-    const NAME: &'static str = "CreateSubscriptionResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CreateSubscriptionResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CreateSubscriptionResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListSubscriptionsRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The next_page_token of the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListSubscriptionsRequest {
-    const NAME: &'static str = "ListSubscriptionsRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListSubscriptionsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListSubscriptionsRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListSubscriptionsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
-    /// Empty after the last page. A page holds up to 4 MiB, which is usually enough for all subscriptions.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListSubscriptionsResponse {
-    const NAME: &'static str = "ListSubscriptionsResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListSubscriptionsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListSubscriptionsResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteSubscriptionRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub subscription: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for DeleteSubscriptionRequest {
-    const NAME: &'static str = "DeleteSubscriptionRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteSubscriptionRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteSubscriptionRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteSubscriptionResponse {}
-impl ::prost::Name for DeleteSubscriptionResponse {
-    const NAME: &'static str = "DeleteSubscriptionResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteSubscriptionResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteSubscriptionResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListEventsRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The subscription's name.
-    #[prost(string, tag = "2")]
-    pub subscription: ::prost::alloc::string::String,
-    /// A cursor from an earlier response or event of this subscription. Default: the oldest retained event.
-    #[prost(string, tag = "3")]
-    pub cursor: ::prost::alloc::string::String,
-    /// If there is no cursor, skips all existing events.
-    #[prost(bool, tag = "4")]
-    pub only_new: bool,
-    /// 1 to 1000; 0 means 100.
-    #[prost(int32, tag = "5")]
-    pub page_size: i32,
-    /// Long polling: how long to wait if there is no event yet. At most 20 seconds.
-    #[prost(message, optional, tag = "6")]
-    #[serde(with = "crate::json::Seconds")]
-    pub wait: ::core::option::Option<::prost_types::Duration>,
-    /// See Event.attributes.
-    #[prost(bool, tag = "7")]
-    pub include_attributes: bool,
-}
-impl ::prost::Name for ListEventsRequest {
-    const NAME: &'static str = "ListEventsRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListEventsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListEventsRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListEventsResponse {
-    /// In approximate chronological order. The reader has caught up if this is empty and has_more is false.
-    #[prost(message, repeated, tag = "1")]
-    pub events: ::prost::alloc::vec::Vec<Event>,
-    /// Resumes reading after these events.
-    #[prost(string, tag = "2")]
-    pub cursor: ::prost::alloc::string::String,
-    /// Some events after the request's cursor have already expired.
-    #[prost(bool, tag = "3")]
-    pub missed: bool,
-    /// The page is empty only because time ran out while skipping the later frames of appearances. Request the next page.
-    #[prost(bool, tag = "4")]
-    pub has_more: bool,
-}
-impl ::prost::Name for ListEventsResponse {
-    const NAME: &'static str = "ListEventsResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListEventsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListEventsResponse".into()
-    }
-}
-/// See ListEventsRequest.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FollowEventsRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub subscription: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub cursor: ::prost::alloc::string::String,
-    #[prost(bool, tag = "4")]
-    pub only_new: bool,
-    #[prost(bool, tag = "5")]
-    pub include_attributes: bool,
-}
-impl ::prost::Name for FollowEventsRequest {
-    const NAME: &'static str = "FollowEventsRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FollowEventsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FollowEventsRequest".into()
-    }
-}
-/// See ListEventsResponse.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FollowEventsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub events: ::prost::alloc::vec::Vec<Event>,
-    #[prost(string, tag = "2")]
-    pub cursor: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub missed: bool,
-}
-impl ::prost::Name for FollowEventsResponse {
-    const NAME: &'static str = "FollowEventsResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FollowEventsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FollowEventsResponse".into()
-    }
-}
-/// Generated client implementations.
-pub mod subscription_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
-    #[derive(Debug, Clone)]
-    pub struct SubscriptionServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl SubscriptionServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> SubscriptionServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SubscriptionServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SubscriptionServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
-        pub async fn create_subscription(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateSubscriptionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SubscriptionService/CreateSubscription",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "CreateSubscription"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the subscriptions of a collection, the oldest first.
-        pub async fn list_subscriptions(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSubscriptionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SubscriptionService/ListSubscriptions",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "ListSubscriptions"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Deletes a subscription and its events.
-        pub async fn delete_subscription(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteSubscriptionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SubscriptionService/DeleteSubscription",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "DeleteSubscription"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
-        pub async fn list_events(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SubscriptionService/ListEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "ListEvents"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
-        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
-        pub async fn follow_events(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FollowEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::FollowEventsResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.SubscriptionService/FollowEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "FollowEvents"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod subscription_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
-    #[async_trait]
-    pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
-        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
-        async fn create_subscription(
-            &self,
-            request: tonic::Request<super::CreateSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateSubscriptionResponse>,
-            tonic::Status,
-        >;
-        /// Lists the subscriptions of a collection, the oldest first.
-        async fn list_subscriptions(
-            &self,
-            request: tonic::Request<super::ListSubscriptionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSubscriptionsResponse>,
-            tonic::Status,
-        >;
-        /// Deletes a subscription and its events.
-        async fn delete_subscription(
-            &self,
-            request: tonic::Request<super::DeleteSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteSubscriptionResponse>,
-            tonic::Status,
-        >;
-        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
-        async fn list_events(
-            &self,
-            request: tonic::Request<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the FollowEvents method.
-        type FollowEventsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::FollowEventsResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
-        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
-        async fn follow_events(
-            &self,
-            request: tonic::Request<super::FollowEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<Self::FollowEventsStream>,
-            tonic::Status,
-        >;
-    }
-    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
-    #[derive(Debug)]
-    pub struct SubscriptionServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SubscriptionServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SubscriptionServiceServer<T>
-    where
-        T: SubscriptionService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.SubscriptionService/CreateSubscription" => {
-                    #[allow(non_camel_case_types)]
-                    struct CreateSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::CreateSubscriptionRequest>
-                    for CreateSubscriptionSvc<T> {
-                        type Response = super::CreateSubscriptionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CreateSubscriptionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::create_subscription(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CreateSubscriptionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SubscriptionService/ListSubscriptions" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListSubscriptionsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::ListSubscriptionsRequest>
-                    for ListSubscriptionsSvc<T> {
-                        type Response = super::ListSubscriptionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListSubscriptionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::list_subscriptions(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListSubscriptionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SubscriptionService/DeleteSubscription" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::DeleteSubscriptionRequest>
-                    for DeleteSubscriptionSvc<T> {
-                        type Response = super::DeleteSubscriptionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteSubscriptionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::delete_subscription(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteSubscriptionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SubscriptionService/ListEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListEventsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::ListEventsRequest>
-                    for ListEventsSvc<T> {
-                        type Response = super::ListEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::list_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListEventsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.SubscriptionService/FollowEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct FollowEventsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::ServerStreamingService<super::FollowEventsRequest>
-                    for FollowEventsSvc<T> {
-                        type Response = super::FollowEventsResponse;
-                        type ResponseStream = T::FollowEventsStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FollowEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::follow_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FollowEventsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for SubscriptionServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.SubscriptionService";
-    impl<T> tonic::server::NamedService for SubscriptionServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// A value that a collection stores for each image. Its kind determines how it is indexed, and its source how it is
 /// computed.
 ///
@@ -4077,2361 +955,6 @@ impl FieldState {
             "FIELD_STATE_READY" => Some(Self::Ready),
             _ => None,
         }
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EraseDeletedDataRequest {
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "1")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EraseDeletedDataRequest {
-    const NAME: &'static str = "EraseDeletedDataRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EraseDeletedDataRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EraseDeletedDataRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EraseDeletedDataResponse {
-    #[prost(uint64, tag = "1")]
-    pub erasure_id: u64,
-}
-impl ::prost::Name for EraseDeletedDataResponse {
-    const NAME: &'static str = "EraseDeletedDataResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EraseDeletedDataResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EraseDeletedDataResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetErasureRequest {
-    #[prost(uint64, tag = "1")]
-    pub erasure_id: u64,
-}
-impl ::prost::Name for GetErasureRequest {
-    const NAME: &'static str = "GetErasureRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetErasureRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetErasureRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetErasureResponse {
-    /// Every node has completed the erasure.
-    #[prost(bool, tag = "1")]
-    pub done: bool,
-    #[prost(message, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<NodeErasure>,
-}
-impl ::prost::Name for GetErasureResponse {
-    const NAME: &'static str = "GetErasureResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetErasureResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetErasureResponse".into()
-    }
-}
-/// The progress of an erasure on one shard node.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeErasure {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    #[prost(string, tag = "2")]
-    pub address: ::prost::alloc::string::String,
-    /// A node that is unreachable completes the erasure when it returns.
-    #[prost(bool, tag = "3")]
-    pub reachable: bool,
-    #[prost(bool, tag = "4")]
-    pub done: bool,
-    /// What the node is doing or waiting for, if it is reachable and not done.
-    #[prost(string, tag = "5")]
-    pub activity: ::prost::alloc::string::String,
-}
-impl ::prost::Name for NodeErasure {
-    const NAME: &'static str = "NodeErasure";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.NodeErasure".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.NodeErasure".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DrainNodeRequest {
-    /// The node's ID in decimal, or its address.
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for DrainNodeRequest {
-    const NAME: &'static str = "DrainNodeRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DrainNodeRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DrainNodeRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DrainNodeResponse {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-}
-impl ::prost::Name for DrainNodeResponse {
-    const NAME: &'static str = "DrainNodeResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DrainNodeResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DrainNodeResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UndrainNodeRequest {
-    /// The node's ID in decimal, or its address.
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for UndrainNodeRequest {
-    const NAME: &'static str = "UndrainNodeRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.UndrainNodeRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.UndrainNodeRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UndrainNodeResponse {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-}
-impl ::prost::Name for UndrainNodeResponse {
-    const NAME: &'static str = "UndrainNodeResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.UndrainNodeResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.UndrainNodeResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RemoveNodeRequest {
-    /// The node's ID in decimal, or its address.
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RemoveNodeRequest {
-    const NAME: &'static str = "RemoveNodeRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RemoveNodeRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RemoveNodeRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RemoveNodeResponse {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-}
-impl ::prost::Name for RemoveNodeResponse {
-    const NAME: &'static str = "RemoveNodeResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RemoveNodeResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RemoveNodeResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PauseMovesRequest {
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "1")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for PauseMovesRequest {
-    const NAME: &'static str = "PauseMovesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PauseMovesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PauseMovesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PauseMovesResponse {}
-impl ::prost::Name for PauseMovesResponse {
-    const NAME: &'static str = "PauseMovesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PauseMovesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PauseMovesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ResumeMovesRequest {
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "1")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ResumeMovesRequest {
-    const NAME: &'static str = "ResumeMovesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ResumeMovesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ResumeMovesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ResumeMovesResponse {}
-impl ::prost::Name for ResumeMovesResponse {
-    const NAME: &'static str = "ResumeMovesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ResumeMovesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ResumeMovesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetGroupCountRequest {
-    /// 1 to 4096.
-    #[prost(uint32, tag = "1")]
-    pub group_count: u32,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SetGroupCountRequest {
-    const NAME: &'static str = "SetGroupCountRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SetGroupCountRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SetGroupCountRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetGroupCountResponse {}
-impl ::prost::Name for SetGroupCountResponse {
-    const NAME: &'static str = "SetGroupCountResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SetGroupCountResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SetGroupCountResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RecoverClusterRequest {
-    /// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
-    #[prost(uint64, repeated, tag = "1")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub lost_node_ids: ::prost::alloc::vec::Vec<u64>,
-    /// Allows shard groups without a surviving replica to be recreated empty. All of their images are lost.
-    #[prost(bool, tag = "2")]
-    pub recreate_lost_groups: bool,
-}
-impl ::prost::Name for RecoverClusterRequest {
-    const NAME: &'static str = "RecoverClusterRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecoverClusterRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecoverClusterRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RecoverClusterResponse {
-    #[prost(enumeration = "RecoveryState", tag = "1")]
-    #[serde(with = "crate::json::EnumName::<RecoveryState>")]
-    pub state: i32,
-    /// The cluster's ID after the request. A recovery changes it.
-    #[prost(string, tag = "2")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "3")]
-    pub surviving_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
-    /// The nodes that are unreachable, or that have lost their data.
-    #[prost(message, repeated, tag = "4")]
-    pub lost_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
-    /// The groups as they were before the request, beginning with the metadata group.
-    #[prost(message, repeated, tag = "5")]
-    pub groups: ::prost::alloc::vec::Vec<GroupRecovery>,
-    /// What to review after a completed recovery, such as jobs that were paused.
-    #[prost(string, repeated, tag = "6")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for RecoverClusterResponse {
-    const NAME: &'static str = "RecoverClusterResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecoverClusterResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecoverClusterResponse".into()
-    }
-}
-/// A shard node in a recovery.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RecoveryNode {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    #[prost(string, tag = "2")]
-    pub address: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub zone: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RecoveryNode {
-    const NAME: &'static str = "RecoveryNode";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RecoveryNode".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RecoveryNode".into()
-    }
-}
-/// What survives of one Raft group.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupRecovery {
-    /// 0 is the metadata group.
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-    #[prost(enumeration = "RecoveryAction", tag = "2")]
-    #[serde(with = "crate::json::EnumName::<RecoveryAction>")]
-    pub action: i32,
-    #[prost(uint32, tag = "3")]
-    pub voter_count: u32,
-    #[prost(uint32, tag = "4")]
-    pub surviving_voter_count: u32,
-    /// The node with the most up-to-date surviving replica, or the node on which the group is recreated.
-    #[prost(uint64, tag = "5")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    /// The number of images in that replica.
-    #[prost(uint64, tag = "6")]
-    pub image_count: u64,
-    /// The number of log entries that the replica has stored, but not applied yet. They are recovered too, and image_count
-    /// does not reflect them.
-    #[prost(uint64, tag = "7")]
-    pub unapplied_entry_count: u64,
-}
-impl ::prost::Name for GroupRecovery {
-    const NAME: &'static str = "GroupRecovery";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GroupRecovery".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GroupRecovery".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListMovesRequest {
-    /// The maximum number of moves per page, up to 1000; 0 means 100.
-    #[prost(int32, tag = "1")]
-    pub page_size: i32,
-    /// The next_page_token of the previous page.
-    #[prost(string, tag = "2")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListMovesRequest {
-    const NAME: &'static str = "ListMovesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListMovesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListMovesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListMovesResponse {
-    /// Ordered by group.
-    #[prost(message, repeated, tag = "1")]
-    pub moves: ::prost::alloc::vec::Vec<Move>,
-    /// Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// Moves are paused until ResumeMoves.
-    #[prost(bool, tag = "3")]
-    pub paused: bool,
-    /// Slots that are moving between groups. Only on the first page.
-    #[prost(message, repeated, tag = "4")]
-    pub slot_moves: ::prost::alloc::vec::Vec<SlotMove>,
-}
-impl ::prost::Name for ListMovesResponse {
-    const NAME: &'static str = "ListMovesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListMovesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListMovesResponse".into()
-    }
-}
-/// Slots that are moving from one group to another.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SlotMove {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub move_id: u64,
-    #[prost(uint32, tag = "2")]
-    pub from_group_id: u32,
-    #[prost(uint32, tag = "3")]
-    pub to_group_id: u32,
-    #[prost(uint32, tag = "4")]
-    pub slot_count: u32,
-    #[prost(enumeration = "SlotMovePhase", tag = "5")]
-    #[serde(with = "crate::json::EnumName::<SlotMovePhase>")]
-    pub phase: i32,
-    /// Number of images copied so far.
-    #[prost(uint64, tag = "6")]
-    pub done: u64,
-    /// Approximate number of images in the slots.
-    #[prost(uint64, tag = "7")]
-    pub total: u64,
-    #[prost(message, optional, tag = "8")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub elapsed: ::core::option::Option<::prost_types::Duration>,
-    /// Estimated remaining time; absent if there is no estimate.
-    #[prost(message, optional, tag = "9")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remaining: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for SlotMove {
-    const NAME: &'static str = "SlotMove";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SlotMove".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SlotMove".into()
-    }
-}
-/// A replica that is moving from one node to another.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Move {
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-    #[prost(uint64, tag = "2")]
-    #[serde(with = "crate::json::Decimal")]
-    pub from_node_id: u64,
-    #[prost(uint64, tag = "3")]
-    #[serde(with = "crate::json::Decimal")]
-    pub to_node_id: u64,
-    #[prost(enumeration = "MoveReason", tag = "4")]
-    #[serde(with = "crate::json::EnumName::<MoveReason>")]
-    pub reason: i32,
-    #[prost(enumeration = "MovePhase", tag = "5")]
-    #[serde(with = "crate::json::EnumName::<MovePhase>")]
-    pub phase: i32,
-    /// Number of images that the receiving node has.
-    #[prost(uint64, tag = "6")]
-    pub done: u64,
-    /// Number of images in the group.
-    #[prost(uint64, tag = "7")]
-    pub total: u64,
-    #[prost(message, optional, tag = "8")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub elapsed: ::core::option::Option<::prost_types::Duration>,
-    /// Estimated remaining time; absent if there is no estimate.
-    #[prost(message, optional, tag = "9")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remaining: ::core::option::Option<::prost_types::Duration>,
-}
-impl ::prost::Name for Move {
-    const NAME: &'static str = "Move";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Move".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Move".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetClusterStatusRequest {}
-impl ::prost::Name for GetClusterStatusRequest {
-    const NAME: &'static str = "GetClusterStatusRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetClusterStatusRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetClusterStatusRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetClusterStatusResponse {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    /// Increases with each change of the cluster map.
-    #[prost(uint64, tag = "2")]
-    pub epoch: u64,
-    #[prost(message, repeated, tag = "3")]
-    pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// The metadata group (ID 0) first, then the shard groups.
-    #[prost(message, repeated, tag = "4")]
-    pub groups: ::prost::alloc::vec::Vec<GroupStatus>,
-    /// The vector space of the cluster's default model. A node that is started with a different model is not ready.
-    #[prost(message, optional, tag = "5")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vector_space: ::core::option::Option<VectorSpace>,
-    /// The version of the coordinator that handled the request.
-    #[prost(string, tag = "6")]
-    pub version: ::prost::alloc::string::String,
-    /// Moves are paused until ResumeMoves.
-    #[prost(bool, tag = "7")]
-    pub moves_paused: bool,
-    /// Requested number of shard groups.
-    #[prost(uint32, tag = "8")]
-    pub target_group_count: u32,
-    /// The encoder nodes that are connected to a reachable shard node.
-    #[prost(message, repeated, tag = "9")]
-    pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
-    #[prost(message, optional, tag = "10")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: ::core::option::Option<ClusterHealth>,
-}
-impl ::prost::Name for GetClusterStatusResponse {
-    const NAME: &'static str = "GetClusterStatusResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetClusterStatusResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetClusterStatusResponse".into()
-    }
-}
-/// The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ClusterHealth {
-    #[prost(enumeration = "HealthState", tag = "1")]
-    #[serde(with = "crate::json::EnumName::<HealthState>")]
-    pub state: i32,
-    /// Why the cluster is not healthy, the most serious problem first.
-    #[prost(string, repeated, tag = "2")]
-    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Risks that do not affect the state, such as a quorum that depends on one zone.
-    #[prost(string, repeated, tag = "3")]
-    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ClusterHealth {
-    const NAME: &'static str = "ClusterHealth";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ClusterHealth".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ClusterHealth".into()
-    }
-}
-/// A node that only runs models. It stores no data, and is not a member of any Raft group.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EncoderNodeStatus {
-    /// Changes each time the node starts.
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    /// The name that the operator assigned.
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub version: ::prost::alloc::string::String,
-    /// The cluster's models on this node, ordered by name.
-    #[prost(message, repeated, tag = "4")]
-    pub models: ::prost::alloc::vec::Vec<ModelStatus>,
-}
-impl ::prost::Name for EncoderNodeStatus {
-    const NAME: &'static str = "EncoderNodeStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EncoderNodeStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EncoderNodeStatus".into()
-    }
-}
-/// A shard node.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NodeStatus {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    #[prost(string, tag = "2")]
-    pub address: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub reachable: bool,
-    #[prost(string, tag = "4")]
-    pub version: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "5")]
-    #[serde(with = "crate::json::Seconds")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub uptime: ::core::option::Option<::prost_types::Duration>,
-    #[prost(message, optional, tag = "6")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub encoder: ::core::option::Option<EncoderStatus>,
-    #[prost(string, tag = "7")]
-    pub zone: ::prost::alloc::string::String,
-    #[prost(enumeration = "NodeState", tag = "8")]
-    #[serde(with = "crate::json::EnumName::<NodeState>")]
-    pub state: i32,
-    /// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
-    #[prost(uint32, tag = "9")]
-    pub replica_count: u32,
-    /// The cluster's models on this node, ordered by name.
-    #[prost(message, repeated, tag = "10")]
-    pub models: ::prost::alloc::vec::Vec<ModelStatus>,
-}
-impl ::prost::Name for NodeStatus {
-    const NAME: &'static str = "NodeStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.NodeStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.NodeStatus".into()
-    }
-}
-/// A model on one node.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ModelStatus {
-    /// See Model.name.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Whether the node can run the model. Until it can, it forwards its work to other nodes.
-    #[prost(bool, tag = "2")]
-    pub loaded: bool,
-    /// Why the model is not loaded yet.
-    #[prost(string, tag = "3")]
-    pub error: ::prost::alloc::string::String,
-    /// The number of images that this node has embedded since it loaded the model, for requests and for jobs.
-    #[prost(uint64, tag = "4")]
-    pub images_encoded: u64,
-    /// The device that runs the model: "cpu", or a GPU such as "cuda:0". Empty unless the model is loaded.
-    #[prost(string, tag = "5")]
-    pub device: ::prost::alloc::string::String,
-    /// The highest sustained inference throughput on this node, excluding decoding.
-    #[prost(double, tag = "6")]
-    pub images_per_second: f64,
-}
-impl ::prost::Name for ModelStatus {
-    const NAME: &'static str = "ModelStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ModelStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ModelStatus".into()
-    }
-}
-/// A node's encoder.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EncoderStatus {
-    #[prost(string, tag = "1")]
-    pub model: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vector_space: ::core::option::Option<VectorSpace>,
-    /// The execution provider in use, such as "cpu" or "cuda:0".
-    #[prost(string, tag = "3")]
-    pub device: ::prost::alloc::string::String,
-    /// Version of the inference runtime.
-    #[prost(string, tag = "4")]
-    pub runtime: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "5")]
-    pub images_encoded: u64,
-    #[prost(uint64, tag = "6")]
-    pub batches: u64,
-    /// "omma-text-…", a digest of the model's text encoder. Empty if it has none. The text encoder is not part of the
-    /// vector space, so collections stay valid when it changes.
-    #[prost(string, tag = "7")]
-    pub text_encoder: ::prost::alloc::string::String,
-}
-impl ::prost::Name for EncoderStatus {
-    const NAME: &'static str = "EncoderStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EncoderStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EncoderStatus".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GroupStatus {
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-    /// 0 while there is no leader.
-    #[prost(uint64, tag = "2")]
-    #[serde(with = "crate::json::Decimal")]
-    pub leader_node_id: u64,
-    #[prost(uint64, tag = "3")]
-    pub term: u64,
-    /// Slots that the group owns; 0 for the metadata group.
-    #[prost(uint32, tag = "4")]
-    pub slot_count: u32,
-    #[prost(message, repeated, tag = "5")]
-    pub replicas: ::prost::alloc::vec::Vec<ReplicaStatus>,
-    #[prost(enumeration = "SyncState", tag = "6")]
-    #[serde(with = "crate::json::EnumName::<SyncState>")]
-    pub sync_state: i32,
-    #[prost(enumeration = "HealthState", tag = "7")]
-    #[serde(with = "crate::json::EnumName::<HealthState>")]
-    pub health: i32,
-}
-impl ::prost::Name for GroupStatus {
-    const NAME: &'static str = "GroupStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GroupStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GroupStatus".into()
-    }
-}
-/// One replica of a group.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplicaStatus {
-    #[prost(uint64, tag = "1")]
-    #[serde(with = "crate::json::Decimal")]
-    pub node_id: u64,
-    #[prost(bool, tag = "2")]
-    pub reachable: bool,
-    #[prost(enumeration = "ReplicaRole", tag = "3")]
-    #[serde(with = "crate::json::EnumName::<ReplicaRole>")]
-    pub role: i32,
-    #[prost(uint64, tag = "4")]
-    pub last_log_index: u64,
-    #[prost(uint64, tag = "5")]
-    pub committed_index: u64,
-    #[prost(uint64, tag = "6")]
-    pub applied_index: u64,
-    /// The number of images in all collections.
-    #[prost(uint64, tag = "7")]
-    pub image_count: u64,
-    /// Digest of all records, independent of their order.
-    #[prost(bytes = "vec", tag = "8")]
-    #[serde(with = "crate::json::Hex")]
-    pub digest: ::prost::alloc::vec::Vec<u8>,
-    /// Images in the vector indexes, including tombstones.
-    #[prost(uint64, tag = "9")]
-    pub graph_count: u64,
-    /// Images that are applied but not indexed yet. Searches scan them exactly.
-    #[prost(uint64, tag = "10")]
-    pub unindexed_count: u64,
-    #[prost(uint64, tag = "11")]
-    pub tombstone_count: u64,
-    /// Applied index that the newest checkpoint covers.
-    #[prost(uint64, tag = "12")]
-    pub checkpoint_index: u64,
-    /// The number of images received so far, while a snapshot is being installed.
-    #[prost(uint64, tag = "13")]
-    pub received_count: u64,
-    /// Size of all thumbnails.
-    #[prost(uint64, tag = "14")]
-    pub thumbnail_bytes: u64,
-}
-impl ::prost::Name for ReplicaStatus {
-    const NAME: &'static str = "ReplicaStatus";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ReplicaStatus".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ReplicaStatus".into()
-    }
-}
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum RecoveryState {
-    Unspecified = 0,
-    /// Every group has a quorum. Nothing was changed.
-    NotNeeded = 1,
-    /// The dry run found a group without a quorum.
-    Needed = 2,
-    /// The dry run found an unfinished recovery. The cluster is unavailable until the recovery is repeated.
-    Interrupted = 3,
-    /// This request has recovered the cluster.
-    Completed = 4,
-}
-impl RecoveryState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "RECOVERY_STATE_UNSPECIFIED",
-            Self::NotNeeded => "RECOVERY_STATE_NOT_NEEDED",
-            Self::Needed => "RECOVERY_STATE_NEEDED",
-            Self::Interrupted => "RECOVERY_STATE_INTERRUPTED",
-            Self::Completed => "RECOVERY_STATE_COMPLETED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "RECOVERY_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "RECOVERY_STATE_NOT_NEEDED" => Some(Self::NotNeeded),
-            "RECOVERY_STATE_NEEDED" => Some(Self::Needed),
-            "RECOVERY_STATE_INTERRUPTED" => Some(Self::Interrupted),
-            "RECOVERY_STATE_COMPLETED" => Some(Self::Completed),
-            _ => None,
-        }
-    }
-}
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum RecoveryAction {
-    Unspecified = 0,
-    /// The group still has a quorum, and loses nothing.
-    Keep = 1,
-    /// The group continues from its most up-to-date surviving replica. Acknowledged writes may be missing.
-    ForceQuorum = 2,
-    /// No replica survives, so the group starts empty.
-    Recreate = 3,
-}
-impl RecoveryAction {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "RECOVERY_ACTION_UNSPECIFIED",
-            Self::Keep => "RECOVERY_ACTION_KEEP",
-            Self::ForceQuorum => "RECOVERY_ACTION_FORCE_QUORUM",
-            Self::Recreate => "RECOVERY_ACTION_RECREATE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "RECOVERY_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
-            "RECOVERY_ACTION_KEEP" => Some(Self::Keep),
-            "RECOVERY_ACTION_FORCE_QUORUM" => Some(Self::ForceQuorum),
-            "RECOVERY_ACTION_RECREATE" => Some(Self::Recreate),
-            _ => None,
-        }
-    }
-}
-/// The phase of a slot move.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum SlotMovePhase {
-    Unspecified = 0,
-    /// The groups have not started yet.
-    Waiting = 1,
-    /// Images are being copied. The old group serves the slots.
-    Copying = 2,
-    /// Writes to the slots are briefly delayed.
-    Switching = 3,
-    /// The new group serves the slots. The old one removes its copy.
-    Clearing = 4,
-}
-impl SlotMovePhase {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "SLOT_MOVE_PHASE_UNSPECIFIED",
-            Self::Waiting => "SLOT_MOVE_PHASE_WAITING",
-            Self::Copying => "SLOT_MOVE_PHASE_COPYING",
-            Self::Switching => "SLOT_MOVE_PHASE_SWITCHING",
-            Self::Clearing => "SLOT_MOVE_PHASE_CLEARING",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "SLOT_MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
-            "SLOT_MOVE_PHASE_WAITING" => Some(Self::Waiting),
-            "SLOT_MOVE_PHASE_COPYING" => Some(Self::Copying),
-            "SLOT_MOVE_PHASE_SWITCHING" => Some(Self::Switching),
-            "SLOT_MOVE_PHASE_CLEARING" => Some(Self::Clearing),
-            _ => None,
-        }
-    }
-}
-/// Why a replica moves.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum MoveReason {
-    Unspecified = 0,
-    /// Its node is being drained.
-    Drain = 1,
-    /// Its node has been offline for too long.
-    Offline = 2,
-    /// Its node lost its data and came back as a new node.
-    Replaced = 3,
-    /// Nodes or zones hold uneven numbers of replicas.
-    Rebalance = 4,
-}
-impl MoveReason {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "MOVE_REASON_UNSPECIFIED",
-            Self::Drain => "MOVE_REASON_DRAIN",
-            Self::Offline => "MOVE_REASON_OFFLINE",
-            Self::Replaced => "MOVE_REASON_REPLACED",
-            Self::Rebalance => "MOVE_REASON_REBALANCE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "MOVE_REASON_UNSPECIFIED" => Some(Self::Unspecified),
-            "MOVE_REASON_DRAIN" => Some(Self::Drain),
-            "MOVE_REASON_OFFLINE" => Some(Self::Offline),
-            "MOVE_REASON_REPLACED" => Some(Self::Replaced),
-            "MOVE_REASON_REBALANCE" => Some(Self::Rebalance),
-            _ => None,
-        }
-    }
-}
-/// The phase of a replica move.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum MovePhase {
-    Unspecified = 0,
-    /// The receiving node has not started yet.
-    Waiting = 1,
-    /// The receiving node copies the images and follows the log.
-    Copying = 2,
-    /// The copy is complete and replaces the old replica.
-    Switching = 3,
-}
-impl MovePhase {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "MOVE_PHASE_UNSPECIFIED",
-            Self::Waiting => "MOVE_PHASE_WAITING",
-            Self::Copying => "MOVE_PHASE_COPYING",
-            Self::Switching => "MOVE_PHASE_SWITCHING",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
-            "MOVE_PHASE_WAITING" => Some(Self::Waiting),
-            "MOVE_PHASE_COPYING" => Some(Self::Copying),
-            "MOVE_PHASE_SWITCHING" => Some(Self::Switching),
-            _ => None,
-        }
-    }
-}
-/// Whether a node holds replicas.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum NodeState {
-    Unspecified = 0,
-    /// The node holds replicas.
-    Active = 1,
-    /// The replicas of the node are being moved to other nodes.
-    Draining = 2,
-    /// The node holds no replicas and receives none.
-    Drained = 3,
-    /// The node lost its data and returned as a new node. It disappears from the list once its replicas are rebuilt.
-    Replaced = 4,
-}
-impl NodeState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "NODE_STATE_UNSPECIFIED",
-            Self::Active => "NODE_STATE_ACTIVE",
-            Self::Draining => "NODE_STATE_DRAINING",
-            Self::Drained => "NODE_STATE_DRAINED",
-            Self::Replaced => "NODE_STATE_REPLACED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "NODE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "NODE_STATE_ACTIVE" => Some(Self::Active),
-            "NODE_STATE_DRAINING" => Some(Self::Draining),
-            "NODE_STATE_DRAINED" => Some(Self::Drained),
-            "NODE_STATE_REPLACED" => Some(Self::Replaced),
-            _ => None,
-        }
-    }
-}
-/// The health of a cluster or of one Raft group.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum HealthState {
-    Unspecified = 0,
-    /// All replicas are online and up to date.
-    Healthy = 1,
-    /// Every group has a leader and a quorum, but something needs repair, such as a node that is down or a full disk.
-    Degraded = 2,
-    /// A group has no leader with a quorum. Its writes and linearizable reads fail.
-    Unavailable = 3,
-}
-impl HealthState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "HEALTH_STATE_UNSPECIFIED",
-            Self::Healthy => "HEALTH_STATE_HEALTHY",
-            Self::Degraded => "HEALTH_STATE_DEGRADED",
-            Self::Unavailable => "HEALTH_STATE_UNAVAILABLE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "HEALTH_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "HEALTH_STATE_HEALTHY" => Some(Self::Healthy),
-            "HEALTH_STATE_DEGRADED" => Some(Self::Degraded),
-            "HEALTH_STATE_UNAVAILABLE" => Some(Self::Unavailable),
-            _ => None,
-        }
-    }
-}
-/// Role of a replica in its group.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ReplicaRole {
-    Unspecified = 0,
-    Leader = 1,
-    Follower = 2,
-    Candidate = 3,
-    /// Replicates the log, but does not vote.
-    Learner = 4,
-}
-impl ReplicaRole {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "REPLICA_ROLE_UNSPECIFIED",
-            Self::Leader => "REPLICA_ROLE_LEADER",
-            Self::Follower => "REPLICA_ROLE_FOLLOWER",
-            Self::Candidate => "REPLICA_ROLE_CANDIDATE",
-            Self::Learner => "REPLICA_ROLE_LEARNER",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "REPLICA_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
-            "REPLICA_ROLE_LEADER" => Some(Self::Leader),
-            "REPLICA_ROLE_FOLLOWER" => Some(Self::Follower),
-            "REPLICA_ROLE_CANDIDATE" => Some(Self::Candidate),
-            "REPLICA_ROLE_LEARNER" => Some(Self::Learner),
-            _ => None,
-        }
-    }
-}
-/// Whether the replicas of a group hold the same data.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum SyncState {
-    Unspecified = 0,
-    /// All reachable replicas have the same applied index and the same digest.
-    InSync = 1,
-    /// The applied indexes differ, so the digests cannot be compared yet.
-    CatchingUp = 2,
-    /// The applied indexes are equal, but the digests differ: at least one replica is damaged.
-    Diverged = 3,
-}
-impl SyncState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "SYNC_STATE_UNSPECIFIED",
-            Self::InSync => "SYNC_STATE_IN_SYNC",
-            Self::CatchingUp => "SYNC_STATE_CATCHING_UP",
-            Self::Diverged => "SYNC_STATE_DIVERGED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "SYNC_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "SYNC_STATE_IN_SYNC" => Some(Self::InSync),
-            "SYNC_STATE_CATCHING_UP" => Some(Self::CatchingUp),
-            "SYNC_STATE_DIVERGED" => Some(Self::Diverged),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod cluster_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reports the status of the cluster, and manages its nodes and shard groups.
-    ///
-    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
-    /// assigns the slots to groups, and the groups' replicas to nodes.
-    #[derive(Debug, Clone)]
-    pub struct ClusterServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ClusterServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ClusterServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ClusterServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ClusterServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
-        pub async fn get_cluster_status(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetClusterStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetClusterStatusResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/GetClusterStatus",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetClusterStatus"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
-        pub async fn drain_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DrainNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/DrainNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "DrainNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lets a draining or drained node hold replicas again.
-        pub async fn undrain_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UndrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndrainNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/UndrainNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "UndrainNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
-        pub async fn remove_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemoveNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/RemoveNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "RemoveNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
-        pub async fn pause_moves(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PauseMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/PauseMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "PauseMoves"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Resumes moves of replicas and slots.
-        pub async fn resume_moves(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ResumeMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/ResumeMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "ResumeMoves"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
-        /// groups.
-        pub async fn list_moves(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/ListMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "ListMoves"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
-        /// GetClusterStatus and ListMoves show the progress.
-        pub async fn set_group_count(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetGroupCountRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetGroupCountResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/SetGroupCount",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "SetGroupCount"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
-        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
-        ///
-        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
-        /// repeat the request, which also completes an interrupted recovery.
-        pub async fn recover_cluster(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RecoverClusterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecoverClusterResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/RecoverCluster",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "RecoverCluster"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
-        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
-        pub async fn erase_deleted_data(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EraseDeletedDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseDeletedDataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/EraseDeletedData",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "EraseDeletedData"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns which shard nodes have completed an erasure.
-        pub async fn get_erasure(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetErasureRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetErasureResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ClusterService/GetErasure",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetErasure"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod cluster_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
-    #[async_trait]
-    pub trait ClusterService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
-        async fn get_cluster_status(
-            &self,
-            request: tonic::Request<super::GetClusterStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetClusterStatusResponse>,
-            tonic::Status,
-        >;
-        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
-        async fn drain_node(
-            &self,
-            request: tonic::Request<super::DrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DrainNodeResponse>,
-            tonic::Status,
-        >;
-        /// Lets a draining or drained node hold replicas again.
-        async fn undrain_node(
-            &self,
-            request: tonic::Request<super::UndrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndrainNodeResponse>,
-            tonic::Status,
-        >;
-        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
-        async fn remove_node(
-            &self,
-            request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemoveNodeResponse>,
-            tonic::Status,
-        >;
-        /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
-        async fn pause_moves(
-            &self,
-            request: tonic::Request<super::PauseMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseMovesResponse>,
-            tonic::Status,
-        >;
-        /// Resumes moves of replicas and slots.
-        async fn resume_moves(
-            &self,
-            request: tonic::Request<super::ResumeMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeMovesResponse>,
-            tonic::Status,
-        >;
-        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
-        /// groups.
-        async fn list_moves(
-            &self,
-            request: tonic::Request<super::ListMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMovesResponse>,
-            tonic::Status,
-        >;
-        /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
-        /// GetClusterStatus and ListMoves show the progress.
-        async fn set_group_count(
-            &self,
-            request: tonic::Request<super::SetGroupCountRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetGroupCountResponse>,
-            tonic::Status,
-        >;
-        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
-        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
-        ///
-        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
-        /// repeat the request, which also completes an interrupted recovery.
-        async fn recover_cluster(
-            &self,
-            request: tonic::Request<super::RecoverClusterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecoverClusterResponse>,
-            tonic::Status,
-        >;
-        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
-        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
-        async fn erase_deleted_data(
-            &self,
-            request: tonic::Request<super::EraseDeletedDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseDeletedDataResponse>,
-            tonic::Status,
-        >;
-        /// Returns which shard nodes have completed an erasure.
-        async fn get_erasure(
-            &self,
-            request: tonic::Request<super::GetErasureRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetErasureResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Reports the status of the cluster, and manages its nodes and shard groups.
-    ///
-    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
-    /// assigns the slots to groups, and the groups' replicas to nodes.
-    #[derive(Debug)]
-    pub struct ClusterServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ClusterServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ClusterServiceServer<T>
-    where
-        T: ClusterService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.ClusterService/GetClusterStatus" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetClusterStatusSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::GetClusterStatusRequest>
-                    for GetClusterStatusSvc<T> {
-                        type Response = super::GetClusterStatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetClusterStatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::get_cluster_status(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetClusterStatusSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/DrainNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct DrainNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::DrainNodeRequest>
-                    for DrainNodeSvc<T> {
-                        type Response = super::DrainNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DrainNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::drain_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DrainNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/UndrainNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct UndrainNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::UndrainNodeRequest>
-                    for UndrainNodeSvc<T> {
-                        type Response = super::UndrainNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UndrainNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::undrain_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UndrainNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/RemoveNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct RemoveNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::RemoveNodeRequest>
-                    for RemoveNodeSvc<T> {
-                        type Response = super::RemoveNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RemoveNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::remove_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RemoveNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/PauseMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct PauseMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::PauseMovesRequest>
-                    for PauseMovesSvc<T> {
-                        type Response = super::PauseMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PauseMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::pause_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PauseMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/ResumeMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct ResumeMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::ResumeMovesRequest>
-                    for ResumeMovesSvc<T> {
-                        type Response = super::ResumeMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ResumeMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::resume_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ResumeMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/ListMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::ListMovesRequest>
-                    for ListMovesSvc<T> {
-                        type Response = super::ListMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::list_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/SetGroupCount" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetGroupCountSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::SetGroupCountRequest>
-                    for SetGroupCountSvc<T> {
-                        type Response = super::SetGroupCountResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetGroupCountRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::set_group_count(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetGroupCountSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/RecoverCluster" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecoverClusterSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::RecoverClusterRequest>
-                    for RecoverClusterSvc<T> {
-                        type Response = super::RecoverClusterResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecoverClusterRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::recover_cluster(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecoverClusterSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/EraseDeletedData" => {
-                    #[allow(non_camel_case_types)]
-                    struct EraseDeletedDataSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::EraseDeletedDataRequest>
-                    for EraseDeletedDataSvc<T> {
-                        type Response = super::EraseDeletedDataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EraseDeletedDataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::erase_deleted_data(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EraseDeletedDataSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ClusterService/GetErasure" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetErasureSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::GetErasureRequest>
-                    for GetErasureSvc<T> {
-                        type Response = super::GetErasureResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetErasureRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::get_erasure(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetErasureSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for ClusterServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.ClusterService";
-    impl<T> tonic::server::NamedService for ClusterServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// A named set of images.
@@ -9233,6 +3756,3781 @@ pub mod collection_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Everything that belongs to a collection, except for its images.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupMetadata {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collection: ::core::option::Option<Collection>,
+    /// The saved queries, ordered by creation time. Their events (the matches that they have found) are not backed up.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub subscriptions: ::prost::alloc::vec::Vec<BackupSubscription>,
+}
+impl ::prost::Name for BackupMetadata {
+    const NAME: &'static str = "BackupMetadata";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BackupMetadata".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BackupMetadata".into()
+    }
+}
+/// A subscription with the embedding of its query.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupSubscription {
+    /// Opaque.
+    #[prost(bytes = "vec", tag = "1")]
+    #[serde(with = "crate::json::Base64")]
+    pub definition: ::prost::alloc::vec::Vec<u8>,
+}
+impl ::prost::Name for BackupSubscription {
+    const NAME: &'static str = "BackupSubscription";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BackupSubscription".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BackupSubscription".into()
+    }
+}
+/// A complete stored image, or the tombstone of a deleted one.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupImage {
+    /// See Image.id.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// See Image.content_digest.
+    #[prost(bytes = "vec", tag = "2")]
+    #[serde(with = "crate::json::Hex")]
+    pub content_digest: ::prost::alloc::vec::Vec<u8>,
+    /// See Image.create_time.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The values of all fields, including the built-in ones.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub values: ::prost::alloc::vec::Vec<BackupValue>,
+    /// See Image.external_version.
+    #[prost(uint64, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_version: ::core::option::Option<u64>,
+    /// The image was deleted, and only id and external_version are set. Restoring a tombstone restarts its retention
+    /// period: see Collection.tombstone_retention.
+    ///
+    /// The tombstone of an absent image (see Image.absence) has content_digest and values instead, and external_version is
+    /// optional. Its create_time is when the image went missing, and is not set for an expired image.
+    #[prost(bool, tag = "6")]
+    pub is_tombstone: bool,
+}
+impl ::prost::Name for BackupImage {
+    const NAME: &'static str = "BackupImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BackupImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BackupImage".into()
+    }
+}
+/// The value of one field.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupValue {
+    /// See Field.name.
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// An encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes, depending on the field's kind.
+    #[prost(bytes = "bytes", tag = "2")]
+    #[serde(with = "crate::json::Base64")]
+    pub value: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for BackupValue {
+    const NAME: &'static str = "BackupValue";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BackupValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BackupValue".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BeginBackupRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The shard groups to back up. Default: all.
+    #[prost(uint32, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub group_ids: ::prost::alloc::vec::Vec<u32>,
+}
+impl ::prost::Name for BeginBackupRequest {
+    const NAME: &'static str = "BeginBackupRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BeginBackupRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BeginBackupRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BeginBackupResponse {
+    /// The snapshots contain exactly the fields listed here, even if the schema changes later.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: ::core::option::Option<BackupMetadata>,
+    /// The version of the cluster's routing map when the snapshots were taken.
+    #[prost(uint64, tag = "2")]
+    pub map_epoch: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub group_backups: ::prost::alloc::vec::Vec<GroupBackup>,
+    /// See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster.
+    #[prost(string, tag = "4")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for BeginBackupResponse {
+    const NAME: &'static str = "BeginBackupResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BeginBackupResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BeginBackupResponse".into()
+    }
+}
+/// A snapshot of one shard group at one applied index.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupBackup {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    pub applied_index: u64,
+    /// Excludes tombstones.
+    #[prost(uint64, tag = "3")]
+    pub image_count: u64,
+    /// Identifies the snapshot.
+    #[prost(string, tag = "4")]
+    pub backup_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GroupBackup {
+    const NAME: &'static str = "GroupBackup";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupBackup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupBackup".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadBackupRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub backup_token: ::prost::alloc::string::String,
+    /// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Returns the digests and keys of the page's images instead of the images.
+    #[prost(bool, tag = "4")]
+    pub digests_only: bool,
+    /// Returns the images with these keys instead of a page, in the same order. If they do not fit into one response, only
+    /// the first ones are returned. At most 1,000. Cannot be combined with page_token or digests_only.
+    #[prost(uint64, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub keys: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for ReadBackupRequest {
+    const NAME: &'static str = "ReadBackupRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ReadBackupRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ReadBackupRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadBackupResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<BackupImage>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// With digests_only: for each image or tombstone, the first 16 bytes of the BLAKE3 hash of its encoded BackupImage.
+    #[prost(bytes = "vec", tag = "3")]
+    #[serde(with = "crate::json::Base64")]
+    pub digests: ::prost::alloc::vec::Vec<u8>,
+    /// With digests_only: the first image's key, and then the difference between each key and the previous one. A key
+    /// identifies an image within this snapshot.
+    #[prost(uint64, repeated, tag = "4")]
+    pub key_deltas: ::prost::alloc::vec::Vec<u64>,
+    /// The number of tombstones among the images or digests.
+    #[prost(uint32, tag = "5")]
+    pub tombstone_count: u32,
+}
+impl ::prost::Name for ReadBackupResponse {
+    const NAME: &'static str = "ReadBackupResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ReadBackupResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ReadBackupResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreCollectionRequest {
+    /// The name of the restored collection.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
+    /// GetFieldWeights). All models that the fields use must be loaded in the cluster.
+    #[prost(message, optional, tag = "2")]
+    pub metadata: ::core::option::Option<BackupMetadata>,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Any text of up to 128 bytes that identifies the backup. If set, the collection must be new or empty, and is marked
+    /// as being restored until FinishRestore: see Collection.restore. Has no effect if it already has this mark.
+    #[prost(string, tag = "4")]
+    pub backup_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RestoreCollectionRequest {
+    const NAME: &'static str = "RestoreCollectionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RestoreCollectionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RestoreCollectionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreCollectionResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub collection: ::core::option::Option<Collection>,
+}
+impl ::prost::Name for RestoreCollectionResponse {
+    const NAME: &'static str = "RestoreCollectionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RestoreCollectionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RestoreCollectionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 256 images with distinct IDs.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub images: ::prost::alloc::vec::Vec<BackupImage>,
+    /// See UpsertImagesRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING unless that restore is unfinished. If empty, the
+    /// collection must have no unfinished restore, and IDs that have a tombstone are skipped, too.
+    #[prost(string, tag = "5")]
+    pub backup_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RestoreImagesRequest {
+    const NAME: &'static str = "RestoreImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RestoreImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RestoreImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreImagesResponse {
+    /// Excludes tombstones, and images that were skipped because their IDs are in use.
+    #[prost(uint32, tag = "1")]
+    pub restored_count: u32,
+}
+impl ::prost::Name for RestoreImagesResponse {
+    const NAME: &'static str = "RestoreImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RestoreImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RestoreImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishRestoreRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING if the latest restore used another backup.
+    #[prost(string, tag = "2")]
+    pub backup_id: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for FinishRestoreRequest {
+    const NAME: &'static str = "FinishRestoreRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FinishRestoreRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FinishRestoreRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FinishRestoreResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub collection: ::core::option::Option<Collection>,
+}
+impl ::prost::Name for FinishRestoreResponse {
+    const NAME: &'static str = "FinishRestoreResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FinishRestoreResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FinishRestoreResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod backup_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
+    #[derive(Debug, Clone)]
+    pub struct BackupServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl BackupServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> BackupServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> BackupServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            BackupServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
+        pub async fn begin_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BeginBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BeginBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/BeginBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "BeginBackup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
+        ///
+        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
+        pub async fn read_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/ReadBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "ReadBackup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+        /// computed for existing images when the backup was taken. This restarts the computation.
+        pub async fn restore_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreCollectionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/RestoreCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+        pub async fn restore_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/RestoreImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+        pub async fn finish_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishRestoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.BackupService/FinishRestore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.BackupService", "FinishRestore"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod backup_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with BackupServiceServer.
+    #[async_trait]
+    pub trait BackupService: std::marker::Send + std::marker::Sync + 'static {
+        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
+        async fn begin_backup(
+            &self,
+            request: tonic::Request<super::BeginBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BeginBackupResponse>,
+            tonic::Status,
+        >;
+        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
+        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
+        ///
+        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
+        async fn read_backup(
+            &self,
+            request: tonic::Request<super::ReadBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBackupResponse>,
+            tonic::Status,
+        >;
+        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
+        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
+        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
+        /// computed for existing images when the backup was taken. This restarts the computation.
+        async fn restore_collection(
+            &self,
+            request: tonic::Request<super::RestoreCollectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreCollectionResponse>,
+            tonic::Status,
+        >;
+        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
+        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
+        async fn restore_images(
+            &self,
+            request: tonic::Request<super::RestoreImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreImagesResponse>,
+            tonic::Status,
+        >;
+        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
+        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
+        async fn finish_restore(
+            &self,
+            request: tonic::Request<super::FinishRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishRestoreResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
+    #[derive(Debug)]
+    pub struct BackupServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> BackupServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for BackupServiceServer<T>
+    where
+        T: BackupService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.BackupService/BeginBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct BeginBackupSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::BeginBackupRequest>
+                    for BeginBackupSvc<T> {
+                        type Response = super::BeginBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BeginBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::begin_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BeginBackupSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.BackupService/ReadBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadBackupSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::ReadBackupRequest>
+                    for ReadBackupSvc<T> {
+                        type Response = super::ReadBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::read_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadBackupSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.BackupService/RestoreCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct RestoreCollectionSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::RestoreCollectionRequest>
+                    for RestoreCollectionSvc<T> {
+                        type Response = super::RestoreCollectionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RestoreCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::restore_collection(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RestoreCollectionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.BackupService/RestoreImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct RestoreImagesSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::RestoreImagesRequest>
+                    for RestoreImagesSvc<T> {
+                        type Response = super::RestoreImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RestoreImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::restore_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RestoreImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.BackupService/FinishRestore" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishRestoreSvc<T: BackupService>(pub Arc<T>);
+                    impl<
+                        T: BackupService,
+                    > tonic::server::UnaryService<super::FinishRestoreRequest>
+                    for FinishRestoreSvc<T> {
+                        type Response = super::FinishRestoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishRestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BackupService>::finish_restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishRestoreSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for BackupServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.BackupService";
+    impl<T> tonic::server::NamedService for BackupServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
+/// values and 512 KiB. A parameter's value counts toward these limits each time it is used. The filter of a bulk update
+/// or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
+///
+/// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
+/// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list
+/// satisfies a comparison if any of its members does. If an attribute is missing or has an incomparable type, the
+/// comparison is false, and its negation is true. The values of `equals` and `in` are first converted to the attribute's
+/// declared type, if possible: see Collection.attribute_types.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Filter {
+    /// The value of each $name in this message's expression. Names omit the "$", and consist of ASCII letters, digits and
+    /// "_". Values are never parsed, so they need no quoting.
+    #[prost(btree_map = "string, message", tag = "11")]
+    pub parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The list for each "in $name". A list of strings or numbers may also be passed in parameters.
+    #[prost(btree_map = "string, message", tag = "12")]
+    pub list_parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ValueList,
+    >,
+    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 13, 14")]
+    pub condition: ::core::option::Option<filter::Condition>,
+}
+/// Nested message and enum types in `Filter`.
+pub mod filter {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Condition {
+        #[prost(message, tag = "1")]
+        Equals(super::EqualsCondition),
+        #[prost(message, tag = "2")]
+        In(super::InCondition),
+        #[prost(message, tag = "3")]
+        Range(super::RangeCondition),
+        #[prost(message, tag = "4")]
+        Exists(super::ExistsCondition),
+        /// Logical AND.
+        #[prost(message, tag = "5")]
+        AllOf(super::FilterList),
+        /// Logical OR.
+        #[prost(message, tag = "6")]
+        AnyOf(super::FilterList),
+        /// Logical NOT.
+        #[prost(message, tag = "7")]
+        Not(::prost::alloc::boxed::Box<super::Filter>),
+        /// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, `between`,
+        /// `in (…)`, `in $list`, `exists(…)`, `has words`, `begins with`, `within … km of (…)`, `and`, `or`, `not` and
+        /// parentheses. The name `id` refers to the image's ID. A nested expression is parsed on its own, so it cannot affect
+        /// the rest of the filter. An empty expression matches all images, and is only allowed at the top level or in all_of.
+        #[prost(string, tag = "8")]
+        Text(::prost::alloc::string::String),
+        #[prost(message, tag = "9")]
+        Within(super::WithinCondition),
+        #[prost(message, tag = "10")]
+        Ids(super::IdCondition),
+        /// Full-text match: the string, or the list of strings, contains all of the 1 to 32 words, in any order. This is not
+        /// a substring match: words are split at punctuation, and compared without case and accents, but are not stemmed.
+        /// The parts of a word or of a quoted phrase must be in order: "2019-07" matches "2019-07-03", but not "2019-03-07".
+        #[prost(message, tag = "13")]
+        HasWords(super::TextCondition),
+        /// Prefix match on a string, or on any string of a list. The prefix has 1 to 128 bytes, or up to 256 for IDs.
+        #[prost(message, tag = "14")]
+        BeginsWith(super::TextCondition),
+    }
+}
+impl ::prost::Name for Filter {
+    const NAME: &'static str = "Filter";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Filter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Filter".into()
+    }
+}
+/// A list of values, which may be empty. Each value can have any type except a list.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueList {
+    #[prost(message, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
+}
+impl ::prost::Name for ValueList {
+    const NAME: &'static str = "ValueList";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueList".into()
+    }
+}
+/// Matches the images with these IDs. An empty list matches nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IdCondition {
+    #[prost(string, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for IdCondition {
+    const NAME: &'static str = "IdCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.IdCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.IdCondition".into()
+    }
+}
+/// The operands of a string condition.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextCondition {
+    /// The attribute to match. If empty, the condition applies to the image's ID.
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TextCondition {
+    const NAME: &'static str = "TextCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TextCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TextCondition".into()
+    }
+}
+/// 1 to 64 filters.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FilterList {
+    #[prost(message, repeated, tag = "1")]
+    pub filters: ::prost::alloc::vec::Vec<Filter>,
+}
+impl ::prost::Name for FilterList {
+    const NAME: &'static str = "FilterList";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FilterList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FilterList".into()
+    }
+}
+/// The attribute has this value, or is a list that contains it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EqualsCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Any type except a list.
+    #[prost(message, optional, tag = "2")]
+    pub value: ::core::option::Option<AttributeValue>,
+}
+impl ::prost::Name for EqualsCondition {
+    const NAME: &'static str = "EqualsCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EqualsCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EqualsCondition".into()
+    }
+}
+/// The attribute equals one of the values.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Values of any type except lists. An empty list matches nothing.
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
+}
+impl ::prost::Name for InCondition {
+    const NAME: &'static str = "InCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.InCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.InCondition".into()
+    }
+}
+/// The attribute is a number or a timestamp within the bounds, or a list with such a number. One bound may be absent.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RangeCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// An integer, a float or a timestamp.
+    #[prost(oneof = "range_condition::Lower", tags = "2, 3")]
+    pub lower: ::core::option::Option<range_condition::Lower>,
+    /// Must be comparable with the lower bound.
+    #[prost(oneof = "range_condition::Upper", tags = "4, 5")]
+    pub upper: ::core::option::Option<range_condition::Upper>,
+}
+/// Nested message and enum types in `RangeCondition`.
+pub mod range_condition {
+    /// An integer, a float or a timestamp.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Lower {
+        #[prost(message, tag = "2")]
+        GreaterThan(super::AttributeValue),
+        #[prost(message, tag = "3")]
+        AtLeast(super::AttributeValue),
+    }
+    /// Must be comparable with the lower bound.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Upper {
+        #[prost(message, tag = "4")]
+        LessThan(super::AttributeValue),
+        #[prost(message, tag = "5")]
+        AtMost(super::AttributeValue),
+    }
+}
+impl ::prost::Name for RangeCondition {
+    const NAME: &'static str = "RangeCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RangeCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RangeCondition".into()
+    }
+}
+/// The image has the attribute, with any type.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExistsCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ExistsCondition {
+    const NAME: &'static str = "ExistsCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ExistsCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ExistsCondition".into()
+    }
+}
+/// Geo radius match, by great-circle distance. A location named "place" consists of the numeric attributes
+/// "place.latitude" and "place.longitude", in degrees.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WithinCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// -90 to 90; north is positive.
+    #[prost(double, tag = "2")]
+    pub latitude: f64,
+    /// -180 to 180; east is positive.
+    #[prost(double, tag = "3")]
+    pub longitude: f64,
+    /// The radius. Must not be negative.
+    #[prost(double, tag = "4")]
+    pub meters: f64,
+}
+impl ::prost::Name for WithinCondition {
+    const NAME: &'static str = "WithinCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WithinCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WithinCondition".into()
+    }
+}
+/// Raises or lowers hits by their attributes, such as stock, popularity or age.
+///
+/// A boost has a *strength* from 0 to 1 for each image, and moves the image by its weight times that strength. The
+/// strength is 0 if the image lacks the attribute. For a list, the member with the highest strength counts. Set exactly
+/// one of filter, value, time_decay and value_decay.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Boost {
+    /// -3 to 3, on the scale of Hit.relevance, so that it has the same effect with every calibrated model. A weight of 1
+    /// lifts an unrelated image (0.05) to the rank of a match (0.5), and a match to the rank of a very good one (0.95).
+    /// Without calibration, 1 corresponds to a cosine similarity of 0.1. Default: 0.3.
+    #[prost(float, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: ::core::option::Option<f32>,
+    /// The strength is 1 for the images that match this filter.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: ::core::option::Option<Filter>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: ::core::option::Option<ValueBoost>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_decay: ::core::option::Option<TimeDecay>,
+    #[prost(message, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value_decay: ::core::option::Option<ValueDecay>,
+}
+impl ::prost::Name for Boost {
+    const NAME: &'static str = "Boost";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Boost".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Boost".into()
+    }
+}
+/// The strength grows with a numeric attribute, from 0 at min to 1 at max.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueBoost {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Default: 0.
+    #[prost(double, tag = "2")]
+    pub min: f64,
+    /// Must be greater than min.
+    #[prost(double, tag = "3")]
+    pub max: f64,
+    /// Grows with ln(1 + value - min) instead of linearly, which suits counts such as sales or views.
+    #[prost(bool, tag = "4")]
+    pub logarithmic: bool,
+}
+impl ::prost::Name for ValueBoost {
+    const NAME: &'static str = "ValueBoost";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueBoost".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueBoost".into()
+    }
+}
+/// The strength is 1 if a timestamp attribute equals origin, and halves with each half_life before or after it.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimeDecay {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Must be positive.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub half_life: ::core::option::Option<::prost_types::Duration>,
+    /// Default: the time at which the first page was requested.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for TimeDecay {
+    const NAME: &'static str = "TimeDecay";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TimeDecay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TimeDecay".into()
+    }
+}
+/// The strength is 1 if a numeric attribute equals origin, and halves with each half_distance above or below it.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueDecay {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Must be positive.
+    #[prost(double, tag = "2")]
+    pub half_distance: f64,
+    #[prost(double, tag = "3")]
+    pub origin: f64,
+}
+impl ::prost::Name for ValueDecay {
+    const NAME: &'static str = "ValueDecay";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueDecay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueDecay".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseDeletedDataRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EraseDeletedDataRequest {
+    const NAME: &'static str = "EraseDeletedDataRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EraseDeletedDataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EraseDeletedDataRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseDeletedDataResponse {
+    #[prost(uint64, tag = "1")]
+    pub erasure_id: u64,
+}
+impl ::prost::Name for EraseDeletedDataResponse {
+    const NAME: &'static str = "EraseDeletedDataResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EraseDeletedDataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EraseDeletedDataResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetErasureRequest {
+    #[prost(uint64, tag = "1")]
+    pub erasure_id: u64,
+}
+impl ::prost::Name for GetErasureRequest {
+    const NAME: &'static str = "GetErasureRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetErasureRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetErasureRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetErasureResponse {
+    /// Every node has completed the erasure.
+    #[prost(bool, tag = "1")]
+    pub done: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeErasure>,
+}
+impl ::prost::Name for GetErasureResponse {
+    const NAME: &'static str = "GetErasureResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetErasureResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetErasureResponse".into()
+    }
+}
+/// The progress of an erasure on one shard node.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeErasure {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// A node that is unreachable completes the erasure when it returns.
+    #[prost(bool, tag = "3")]
+    pub reachable: bool,
+    #[prost(bool, tag = "4")]
+    pub done: bool,
+    /// What the node is doing or waiting for, if it is reachable and not done.
+    #[prost(string, tag = "5")]
+    pub activity: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NodeErasure {
+    const NAME: &'static str = "NodeErasure";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.NodeErasure".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.NodeErasure".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainNodeRequest {
+    /// The node's ID in decimal, or its address.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DrainNodeRequest {
+    const NAME: &'static str = "DrainNodeRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DrainNodeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DrainNodeRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainNodeResponse {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+}
+impl ::prost::Name for DrainNodeResponse {
+    const NAME: &'static str = "DrainNodeResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DrainNodeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DrainNodeResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndrainNodeRequest {
+    /// The node's ID in decimal, or its address.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UndrainNodeRequest {
+    const NAME: &'static str = "UndrainNodeRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UndrainNodeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UndrainNodeRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndrainNodeResponse {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+}
+impl ::prost::Name for UndrainNodeResponse {
+    const NAME: &'static str = "UndrainNodeResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UndrainNodeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UndrainNodeResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveNodeRequest {
+    /// The node's ID in decimal, or its address.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RemoveNodeRequest {
+    const NAME: &'static str = "RemoveNodeRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RemoveNodeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RemoveNodeRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveNodeResponse {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+}
+impl ::prost::Name for RemoveNodeResponse {
+    const NAME: &'static str = "RemoveNodeResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RemoveNodeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RemoveNodeResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseMovesRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PauseMovesRequest {
+    const NAME: &'static str = "PauseMovesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PauseMovesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PauseMovesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseMovesResponse {}
+impl ::prost::Name for PauseMovesResponse {
+    const NAME: &'static str = "PauseMovesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PauseMovesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PauseMovesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeMovesRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ResumeMovesRequest {
+    const NAME: &'static str = "ResumeMovesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ResumeMovesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ResumeMovesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeMovesResponse {}
+impl ::prost::Name for ResumeMovesResponse {
+    const NAME: &'static str = "ResumeMovesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ResumeMovesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ResumeMovesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGroupCountRequest {
+    /// 1 to 4096.
+    #[prost(uint32, tag = "1")]
+    pub group_count: u32,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SetGroupCountRequest {
+    const NAME: &'static str = "SetGroupCountRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SetGroupCountRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SetGroupCountRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGroupCountResponse {}
+impl ::prost::Name for SetGroupCountResponse {
+    const NAME: &'static str = "SetGroupCountResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SetGroupCountResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SetGroupCountResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoverClusterRequest {
+    /// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
+    #[prost(uint64, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub lost_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Allows shard groups without a surviving replica to be recreated empty. All of their images are lost.
+    #[prost(bool, tag = "2")]
+    pub recreate_lost_groups: bool,
+}
+impl ::prost::Name for RecoverClusterRequest {
+    const NAME: &'static str = "RecoverClusterRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoverClusterRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoverClusterRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecoverClusterResponse {
+    #[prost(enumeration = "RecoveryState", tag = "1")]
+    #[serde(with = "crate::json::EnumName::<RecoveryState>")]
+    pub state: i32,
+    /// The cluster's ID after the request. A recovery changes it.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub surviving_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
+    /// The nodes that are unreachable, or that have lost their data.
+    #[prost(message, repeated, tag = "4")]
+    pub lost_nodes: ::prost::alloc::vec::Vec<RecoveryNode>,
+    /// The groups as they were before the request, beginning with the metadata group.
+    #[prost(message, repeated, tag = "5")]
+    pub groups: ::prost::alloc::vec::Vec<GroupRecovery>,
+    /// What to review after a completed recovery, such as jobs that were paused.
+    #[prost(string, repeated, tag = "6")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for RecoverClusterResponse {
+    const NAME: &'static str = "RecoverClusterResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoverClusterResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoverClusterResponse".into()
+    }
+}
+/// A shard node in a recovery.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveryNode {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub zone: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RecoveryNode {
+    const NAME: &'static str = "RecoveryNode";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecoveryNode".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecoveryNode".into()
+    }
+}
+/// What survives of one Raft group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupRecovery {
+    /// 0 is the metadata group.
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(enumeration = "RecoveryAction", tag = "2")]
+    #[serde(with = "crate::json::EnumName::<RecoveryAction>")]
+    pub action: i32,
+    #[prost(uint32, tag = "3")]
+    pub voter_count: u32,
+    #[prost(uint32, tag = "4")]
+    pub surviving_voter_count: u32,
+    /// The node with the most up-to-date surviving replica, or the node on which the group is recreated.
+    #[prost(uint64, tag = "5")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    /// The number of images in that replica.
+    #[prost(uint64, tag = "6")]
+    pub image_count: u64,
+    /// The number of log entries that the replica has stored, but not applied yet. They are recovered too, and image_count
+    /// does not reflect them.
+    #[prost(uint64, tag = "7")]
+    pub unapplied_entry_count: u64,
+}
+impl ::prost::Name for GroupRecovery {
+    const NAME: &'static str = "GroupRecovery";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupRecovery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupRecovery".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListMovesRequest {
+    /// The maximum number of moves per page, up to 1000; 0 means 100.
+    #[prost(int32, tag = "1")]
+    pub page_size: i32,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListMovesRequest {
+    const NAME: &'static str = "ListMovesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListMovesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListMovesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListMovesResponse {
+    /// Ordered by group.
+    #[prost(message, repeated, tag = "1")]
+    pub moves: ::prost::alloc::vec::Vec<Move>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Moves are paused until ResumeMoves.
+    #[prost(bool, tag = "3")]
+    pub paused: bool,
+    /// Slots that are moving between groups. Only on the first page.
+    #[prost(message, repeated, tag = "4")]
+    pub slot_moves: ::prost::alloc::vec::Vec<SlotMove>,
+}
+impl ::prost::Name for ListMovesResponse {
+    const NAME: &'static str = "ListMovesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListMovesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListMovesResponse".into()
+    }
+}
+/// Slots that are moving from one group to another.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlotMove {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub move_id: u64,
+    #[prost(uint32, tag = "2")]
+    pub from_group_id: u32,
+    #[prost(uint32, tag = "3")]
+    pub to_group_id: u32,
+    #[prost(uint32, tag = "4")]
+    pub slot_count: u32,
+    #[prost(enumeration = "SlotMovePhase", tag = "5")]
+    #[serde(with = "crate::json::EnumName::<SlotMovePhase>")]
+    pub phase: i32,
+    /// Number of images copied so far.
+    #[prost(uint64, tag = "6")]
+    pub done: u64,
+    /// Approximate number of images in the slots.
+    #[prost(uint64, tag = "7")]
+    pub total: u64,
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elapsed: ::core::option::Option<::prost_types::Duration>,
+    /// Estimated remaining time; absent if there is no estimate.
+    #[prost(message, optional, tag = "9")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for SlotMove {
+    const NAME: &'static str = "SlotMove";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SlotMove".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SlotMove".into()
+    }
+}
+/// A replica that is moving from one node to another.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Move {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    #[serde(with = "crate::json::Decimal")]
+    pub from_node_id: u64,
+    #[prost(uint64, tag = "3")]
+    #[serde(with = "crate::json::Decimal")]
+    pub to_node_id: u64,
+    #[prost(enumeration = "MoveReason", tag = "4")]
+    #[serde(with = "crate::json::EnumName::<MoveReason>")]
+    pub reason: i32,
+    #[prost(enumeration = "MovePhase", tag = "5")]
+    #[serde(with = "crate::json::EnumName::<MovePhase>")]
+    pub phase: i32,
+    /// Number of images that the receiving node has.
+    #[prost(uint64, tag = "6")]
+    pub done: u64,
+    /// Number of images in the group.
+    #[prost(uint64, tag = "7")]
+    pub total: u64,
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elapsed: ::core::option::Option<::prost_types::Duration>,
+    /// Estimated remaining time; absent if there is no estimate.
+    #[prost(message, optional, tag = "9")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for Move {
+    const NAME: &'static str = "Move";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Move".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Move".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetClusterStatusRequest {}
+impl ::prost::Name for GetClusterStatusRequest {
+    const NAME: &'static str = "GetClusterStatusRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetClusterStatusRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetClusterStatusRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetClusterStatusResponse {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// Increases with each change of the cluster map.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
+    /// The metadata group (ID 0) first, then the shard groups.
+    #[prost(message, repeated, tag = "4")]
+    pub groups: ::prost::alloc::vec::Vec<GroupStatus>,
+    /// The vector space of the cluster's default model. A node that is started with a different model is not ready.
+    #[prost(message, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vector_space: ::core::option::Option<VectorSpace>,
+    /// The version of the coordinator that handled the request.
+    #[prost(string, tag = "6")]
+    pub version: ::prost::alloc::string::String,
+    /// Moves are paused until ResumeMoves.
+    #[prost(bool, tag = "7")]
+    pub moves_paused: bool,
+    /// Requested number of shard groups.
+    #[prost(uint32, tag = "8")]
+    pub target_group_count: u32,
+    /// The encoder nodes that are connected to a reachable shard node.
+    #[prost(message, repeated, tag = "9")]
+    pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
+    #[prost(message, optional, tag = "10")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: ::core::option::Option<ClusterHealth>,
+}
+impl ::prost::Name for GetClusterStatusResponse {
+    const NAME: &'static str = "GetClusterStatusResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetClusterStatusResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetClusterStatusResponse".into()
+    }
+}
+/// The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterHealth {
+    #[prost(enumeration = "HealthState", tag = "1")]
+    #[serde(with = "crate::json::EnumName::<HealthState>")]
+    pub state: i32,
+    /// Why the cluster is not healthy, the most serious problem first.
+    #[prost(string, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Risks that do not affect the state, such as a quorum that depends on one zone.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ClusterHealth {
+    const NAME: &'static str = "ClusterHealth";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ClusterHealth".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ClusterHealth".into()
+    }
+}
+/// A node that only runs models. It stores no data, and is not a member of any Raft group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EncoderNodeStatus {
+    /// Changes each time the node starts.
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    /// The name that the operator assigned.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
+    /// The cluster's models on this node, ordered by name.
+    #[prost(message, repeated, tag = "4")]
+    pub models: ::prost::alloc::vec::Vec<ModelStatus>,
+}
+impl ::prost::Name for EncoderNodeStatus {
+    const NAME: &'static str = "EncoderNodeStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EncoderNodeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EncoderNodeStatus".into()
+    }
+}
+/// A shard node.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeStatus {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub reachable: bool,
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uptime: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encoder: ::core::option::Option<EncoderStatus>,
+    #[prost(string, tag = "7")]
+    pub zone: ::prost::alloc::string::String,
+    #[prost(enumeration = "NodeState", tag = "8")]
+    #[serde(with = "crate::json::EnumName::<NodeState>")]
+    pub state: i32,
+    /// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
+    #[prost(uint32, tag = "9")]
+    pub replica_count: u32,
+    /// The cluster's models on this node, ordered by name.
+    #[prost(message, repeated, tag = "10")]
+    pub models: ::prost::alloc::vec::Vec<ModelStatus>,
+}
+impl ::prost::Name for NodeStatus {
+    const NAME: &'static str = "NodeStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.NodeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.NodeStatus".into()
+    }
+}
+/// A model on one node.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ModelStatus {
+    /// See Model.name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Whether the node can run the model. Until it can, it forwards its work to other nodes.
+    #[prost(bool, tag = "2")]
+    pub loaded: bool,
+    /// Why the model is not loaded yet.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// The number of images that this node has embedded since it loaded the model, for requests and for jobs.
+    #[prost(uint64, tag = "4")]
+    pub images_encoded: u64,
+    /// The device that runs the model: "cpu", or a GPU such as "cuda:0". Empty unless the model is loaded.
+    #[prost(string, tag = "5")]
+    pub device: ::prost::alloc::string::String,
+    /// The highest sustained inference throughput on this node, excluding decoding.
+    #[prost(double, tag = "6")]
+    pub images_per_second: f64,
+}
+impl ::prost::Name for ModelStatus {
+    const NAME: &'static str = "ModelStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ModelStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ModelStatus".into()
+    }
+}
+/// A node's encoder.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EncoderStatus {
+    #[prost(string, tag = "1")]
+    pub model: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vector_space: ::core::option::Option<VectorSpace>,
+    /// The execution provider in use, such as "cpu" or "cuda:0".
+    #[prost(string, tag = "3")]
+    pub device: ::prost::alloc::string::String,
+    /// Version of the inference runtime.
+    #[prost(string, tag = "4")]
+    pub runtime: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub images_encoded: u64,
+    #[prost(uint64, tag = "6")]
+    pub batches: u64,
+    /// "omma-text-…", a digest of the model's text encoder. Empty if it has none. The text encoder is not part of the
+    /// vector space, so collections stay valid when it changes.
+    #[prost(string, tag = "7")]
+    pub text_encoder: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EncoderStatus {
+    const NAME: &'static str = "EncoderStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EncoderStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EncoderStatus".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupStatus {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    /// 0 while there is no leader.
+    #[prost(uint64, tag = "2")]
+    #[serde(with = "crate::json::Decimal")]
+    pub leader_node_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+    /// Slots that the group owns; 0 for the metadata group.
+    #[prost(uint32, tag = "4")]
+    pub slot_count: u32,
+    #[prost(message, repeated, tag = "5")]
+    pub replicas: ::prost::alloc::vec::Vec<ReplicaStatus>,
+    #[prost(enumeration = "SyncState", tag = "6")]
+    #[serde(with = "crate::json::EnumName::<SyncState>")]
+    pub sync_state: i32,
+    #[prost(enumeration = "HealthState", tag = "7")]
+    #[serde(with = "crate::json::EnumName::<HealthState>")]
+    pub health: i32,
+}
+impl ::prost::Name for GroupStatus {
+    const NAME: &'static str = "GroupStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupStatus".into()
+    }
+}
+/// One replica of a group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicaStatus {
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    #[prost(bool, tag = "2")]
+    pub reachable: bool,
+    #[prost(enumeration = "ReplicaRole", tag = "3")]
+    #[serde(with = "crate::json::EnumName::<ReplicaRole>")]
+    pub role: i32,
+    #[prost(uint64, tag = "4")]
+    pub last_log_index: u64,
+    #[prost(uint64, tag = "5")]
+    pub committed_index: u64,
+    #[prost(uint64, tag = "6")]
+    pub applied_index: u64,
+    /// The number of images in all collections.
+    #[prost(uint64, tag = "7")]
+    pub image_count: u64,
+    /// Digest of all records, independent of their order.
+    #[prost(bytes = "vec", tag = "8")]
+    #[serde(with = "crate::json::Hex")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    /// Images in the vector indexes, including tombstones.
+    #[prost(uint64, tag = "9")]
+    pub graph_count: u64,
+    /// Images that are applied but not indexed yet. Searches scan them exactly.
+    #[prost(uint64, tag = "10")]
+    pub unindexed_count: u64,
+    #[prost(uint64, tag = "11")]
+    pub tombstone_count: u64,
+    /// Applied index that the newest checkpoint covers.
+    #[prost(uint64, tag = "12")]
+    pub checkpoint_index: u64,
+    /// The number of images received so far, while a snapshot is being installed.
+    #[prost(uint64, tag = "13")]
+    pub received_count: u64,
+    /// Size of all thumbnails.
+    #[prost(uint64, tag = "14")]
+    pub thumbnail_bytes: u64,
+}
+impl ::prost::Name for ReplicaStatus {
+    const NAME: &'static str = "ReplicaStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ReplicaStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ReplicaStatus".into()
+    }
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecoveryState {
+    Unspecified = 0,
+    /// Every group has a quorum. Nothing was changed.
+    NotNeeded = 1,
+    /// The dry run found a group without a quorum.
+    Needed = 2,
+    /// The dry run found an unfinished recovery. The cluster is unavailable until the recovery is repeated.
+    Interrupted = 3,
+    /// This request has recovered the cluster.
+    Completed = 4,
+}
+impl RecoveryState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECOVERY_STATE_UNSPECIFIED",
+            Self::NotNeeded => "RECOVERY_STATE_NOT_NEEDED",
+            Self::Needed => "RECOVERY_STATE_NEEDED",
+            Self::Interrupted => "RECOVERY_STATE_INTERRUPTED",
+            Self::Completed => "RECOVERY_STATE_COMPLETED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECOVERY_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECOVERY_STATE_NOT_NEEDED" => Some(Self::NotNeeded),
+            "RECOVERY_STATE_NEEDED" => Some(Self::Needed),
+            "RECOVERY_STATE_INTERRUPTED" => Some(Self::Interrupted),
+            "RECOVERY_STATE_COMPLETED" => Some(Self::Completed),
+            _ => None,
+        }
+    }
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RecoveryAction {
+    Unspecified = 0,
+    /// The group still has a quorum, and loses nothing.
+    Keep = 1,
+    /// The group continues from its most up-to-date surviving replica. Acknowledged writes may be missing.
+    ForceQuorum = 2,
+    /// No replica survives, so the group starts empty.
+    Recreate = 3,
+}
+impl RecoveryAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "RECOVERY_ACTION_UNSPECIFIED",
+            Self::Keep => "RECOVERY_ACTION_KEEP",
+            Self::ForceQuorum => "RECOVERY_ACTION_FORCE_QUORUM",
+            Self::Recreate => "RECOVERY_ACTION_RECREATE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RECOVERY_ACTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "RECOVERY_ACTION_KEEP" => Some(Self::Keep),
+            "RECOVERY_ACTION_FORCE_QUORUM" => Some(Self::ForceQuorum),
+            "RECOVERY_ACTION_RECREATE" => Some(Self::Recreate),
+            _ => None,
+        }
+    }
+}
+/// The phase of a slot move.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SlotMovePhase {
+    Unspecified = 0,
+    /// The groups have not started yet.
+    Waiting = 1,
+    /// Images are being copied. The old group serves the slots.
+    Copying = 2,
+    /// Writes to the slots are briefly delayed.
+    Switching = 3,
+    /// The new group serves the slots. The old one removes its copy.
+    Clearing = 4,
+}
+impl SlotMovePhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SLOT_MOVE_PHASE_UNSPECIFIED",
+            Self::Waiting => "SLOT_MOVE_PHASE_WAITING",
+            Self::Copying => "SLOT_MOVE_PHASE_COPYING",
+            Self::Switching => "SLOT_MOVE_PHASE_SWITCHING",
+            Self::Clearing => "SLOT_MOVE_PHASE_CLEARING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SLOT_MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SLOT_MOVE_PHASE_WAITING" => Some(Self::Waiting),
+            "SLOT_MOVE_PHASE_COPYING" => Some(Self::Copying),
+            "SLOT_MOVE_PHASE_SWITCHING" => Some(Self::Switching),
+            "SLOT_MOVE_PHASE_CLEARING" => Some(Self::Clearing),
+            _ => None,
+        }
+    }
+}
+/// Why a replica moves.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MoveReason {
+    Unspecified = 0,
+    /// Its node is being drained.
+    Drain = 1,
+    /// Its node has been offline for too long.
+    Offline = 2,
+    /// Its node lost its data and came back as a new node.
+    Replaced = 3,
+    /// Nodes or zones hold uneven numbers of replicas.
+    Rebalance = 4,
+}
+impl MoveReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MOVE_REASON_UNSPECIFIED",
+            Self::Drain => "MOVE_REASON_DRAIN",
+            Self::Offline => "MOVE_REASON_OFFLINE",
+            Self::Replaced => "MOVE_REASON_REPLACED",
+            Self::Rebalance => "MOVE_REASON_REBALANCE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MOVE_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "MOVE_REASON_DRAIN" => Some(Self::Drain),
+            "MOVE_REASON_OFFLINE" => Some(Self::Offline),
+            "MOVE_REASON_REPLACED" => Some(Self::Replaced),
+            "MOVE_REASON_REBALANCE" => Some(Self::Rebalance),
+            _ => None,
+        }
+    }
+}
+/// The phase of a replica move.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MovePhase {
+    Unspecified = 0,
+    /// The receiving node has not started yet.
+    Waiting = 1,
+    /// The receiving node copies the images and follows the log.
+    Copying = 2,
+    /// The copy is complete and replaces the old replica.
+    Switching = 3,
+}
+impl MovePhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "MOVE_PHASE_UNSPECIFIED",
+            Self::Waiting => "MOVE_PHASE_WAITING",
+            Self::Copying => "MOVE_PHASE_COPYING",
+            Self::Switching => "MOVE_PHASE_SWITCHING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "MOVE_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MOVE_PHASE_WAITING" => Some(Self::Waiting),
+            "MOVE_PHASE_COPYING" => Some(Self::Copying),
+            "MOVE_PHASE_SWITCHING" => Some(Self::Switching),
+            _ => None,
+        }
+    }
+}
+/// Whether a node holds replicas.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum NodeState {
+    Unspecified = 0,
+    /// The node holds replicas.
+    Active = 1,
+    /// The replicas of the node are being moved to other nodes.
+    Draining = 2,
+    /// The node holds no replicas and receives none.
+    Drained = 3,
+    /// The node lost its data and returned as a new node. It disappears from the list once its replicas are rebuilt.
+    Replaced = 4,
+}
+impl NodeState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "NODE_STATE_UNSPECIFIED",
+            Self::Active => "NODE_STATE_ACTIVE",
+            Self::Draining => "NODE_STATE_DRAINING",
+            Self::Drained => "NODE_STATE_DRAINED",
+            Self::Replaced => "NODE_STATE_REPLACED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "NODE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "NODE_STATE_ACTIVE" => Some(Self::Active),
+            "NODE_STATE_DRAINING" => Some(Self::Draining),
+            "NODE_STATE_DRAINED" => Some(Self::Drained),
+            "NODE_STATE_REPLACED" => Some(Self::Replaced),
+            _ => None,
+        }
+    }
+}
+/// The health of a cluster or of one Raft group.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum HealthState {
+    Unspecified = 0,
+    /// All replicas are online and up to date.
+    Healthy = 1,
+    /// Every group has a leader and a quorum, but something needs repair, such as a node that is down or a full disk.
+    Degraded = 2,
+    /// A group has no leader with a quorum. Its writes and linearizable reads fail.
+    Unavailable = 3,
+}
+impl HealthState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "HEALTH_STATE_UNSPECIFIED",
+            Self::Healthy => "HEALTH_STATE_HEALTHY",
+            Self::Degraded => "HEALTH_STATE_DEGRADED",
+            Self::Unavailable => "HEALTH_STATE_UNAVAILABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "HEALTH_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "HEALTH_STATE_HEALTHY" => Some(Self::Healthy),
+            "HEALTH_STATE_DEGRADED" => Some(Self::Degraded),
+            "HEALTH_STATE_UNAVAILABLE" => Some(Self::Unavailable),
+            _ => None,
+        }
+    }
+}
+/// Role of a replica in its group.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ReplicaRole {
+    Unspecified = 0,
+    Leader = 1,
+    Follower = 2,
+    Candidate = 3,
+    /// Replicates the log, but does not vote.
+    Learner = 4,
+}
+impl ReplicaRole {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REPLICA_ROLE_UNSPECIFIED",
+            Self::Leader => "REPLICA_ROLE_LEADER",
+            Self::Follower => "REPLICA_ROLE_FOLLOWER",
+            Self::Candidate => "REPLICA_ROLE_CANDIDATE",
+            Self::Learner => "REPLICA_ROLE_LEARNER",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REPLICA_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "REPLICA_ROLE_LEADER" => Some(Self::Leader),
+            "REPLICA_ROLE_FOLLOWER" => Some(Self::Follower),
+            "REPLICA_ROLE_CANDIDATE" => Some(Self::Candidate),
+            "REPLICA_ROLE_LEARNER" => Some(Self::Learner),
+            _ => None,
+        }
+    }
+}
+/// Whether the replicas of a group hold the same data.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SyncState {
+    Unspecified = 0,
+    /// All reachable replicas have the same applied index and the same digest.
+    InSync = 1,
+    /// The applied indexes differ, so the digests cannot be compared yet.
+    CatchingUp = 2,
+    /// The applied indexes are equal, but the digests differ: at least one replica is damaged.
+    Diverged = 3,
+}
+impl SyncState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SYNC_STATE_UNSPECIFIED",
+            Self::InSync => "SYNC_STATE_IN_SYNC",
+            Self::CatchingUp => "SYNC_STATE_CATCHING_UP",
+            Self::Diverged => "SYNC_STATE_DIVERGED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SYNC_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "SYNC_STATE_IN_SYNC" => Some(Self::InSync),
+            "SYNC_STATE_CATCHING_UP" => Some(Self::CatchingUp),
+            "SYNC_STATE_DIVERGED" => Some(Self::Diverged),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod cluster_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reports the status of the cluster, and manages its nodes and shard groups.
+    ///
+    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+    /// assigns the slots to groups, and the groups' replicas to nodes.
+    #[derive(Debug, Clone)]
+    pub struct ClusterServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ClusterServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ClusterServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ClusterServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ClusterServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
+        pub async fn get_cluster_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetClusterStatusRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetClusterStatusResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/GetClusterStatus",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetClusterStatus"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
+        pub async fn drain_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DrainNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/DrainNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "DrainNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets a draining or drained node hold replicas again.
+        pub async fn undrain_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndrainNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndrainNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/UndrainNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "UndrainNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
+        pub async fn remove_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/RemoveNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "RemoveNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
+        pub async fn pause_moves(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseMovesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/PauseMoves",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "PauseMoves"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Resumes moves of replicas and slots.
+        pub async fn resume_moves(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeMovesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/ResumeMoves",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "ResumeMoves"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+        /// groups.
+        pub async fn list_moves(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMovesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/ListMoves",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "ListMoves"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
+        /// GetClusterStatus and ListMoves show the progress.
+        pub async fn set_group_count(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetGroupCountRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetGroupCountResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/SetGroupCount",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "SetGroupCount"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+        ///
+        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+        /// repeat the request, which also completes an interrupted recovery.
+        pub async fn recover_cluster(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecoverClusterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverClusterResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/RecoverCluster",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "RecoverCluster"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+        pub async fn erase_deleted_data(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseDeletedDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedDataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/EraseDeletedData",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "EraseDeletedData"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns which shard nodes have completed an erasure.
+        pub async fn get_erasure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetErasureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetErasureResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ClusterService/GetErasure",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetErasure"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod cluster_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
+    #[async_trait]
+    pub trait ClusterService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
+        async fn get_cluster_status(
+            &self,
+            request: tonic::Request<super::GetClusterStatusRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetClusterStatusResponse>,
+            tonic::Status,
+        >;
+        /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
+        async fn drain_node(
+            &self,
+            request: tonic::Request<super::DrainNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DrainNodeResponse>,
+            tonic::Status,
+        >;
+        /// Lets a draining or drained node hold replicas again.
+        async fn undrain_node(
+            &self,
+            request: tonic::Request<super::UndrainNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndrainNodeResponse>,
+            tonic::Status,
+        >;
+        /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
+        async fn remove_node(
+            &self,
+            request: tonic::Request<super::RemoveNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveNodeResponse>,
+            tonic::Status,
+        >;
+        /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
+        async fn pause_moves(
+            &self,
+            request: tonic::Request<super::PauseMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseMovesResponse>,
+            tonic::Status,
+        >;
+        /// Resumes moves of replicas and slots.
+        async fn resume_moves(
+            &self,
+            request: tonic::Request<super::ResumeMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeMovesResponse>,
+            tonic::Status,
+        >;
+        /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
+        /// groups.
+        async fn list_moves(
+            &self,
+            request: tonic::Request<super::ListMovesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMovesResponse>,
+            tonic::Status,
+        >;
+        /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
+        /// GetClusterStatus and ListMoves show the progress.
+        async fn set_group_count(
+            &self,
+            request: tonic::Request<super::SetGroupCountRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetGroupCountResponse>,
+            tonic::Status,
+        >;
+        /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
+        /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
+        ///
+        /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
+        /// repeat the request, which also completes an interrupted recovery.
+        async fn recover_cluster(
+            &self,
+            request: tonic::Request<super::RecoverClusterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverClusterResponse>,
+            tonic::Status,
+        >;
+        /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
+        /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
+        async fn erase_deleted_data(
+            &self,
+            request: tonic::Request<super::EraseDeletedDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedDataResponse>,
+            tonic::Status,
+        >;
+        /// Returns which shard nodes have completed an erasure.
+        async fn get_erasure(
+            &self,
+            request: tonic::Request<super::GetErasureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetErasureResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Reports the status of the cluster, and manages its nodes and shard groups.
+    ///
+    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+    /// assigns the slots to groups, and the groups' replicas to nodes.
+    #[derive(Debug)]
+    pub struct ClusterServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ClusterServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ClusterServiceServer<T>
+    where
+        T: ClusterService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.ClusterService/GetClusterStatus" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetClusterStatusSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetClusterStatusRequest>
+                    for GetClusterStatusSvc<T> {
+                        type Response = super::GetClusterStatusResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetClusterStatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::get_cluster_status(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetClusterStatusSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/DrainNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainNodeSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::DrainNodeRequest>
+                    for DrainNodeSvc<T> {
+                        type Response = super::DrainNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::drain_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainNodeSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/UndrainNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndrainNodeSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::UndrainNodeRequest>
+                    for UndrainNodeSvc<T> {
+                        type Response = super::UndrainNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndrainNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::undrain_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndrainNodeSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/RemoveNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveNodeSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::RemoveNodeRequest>
+                    for RemoveNodeSvc<T> {
+                        type Response = super::RemoveNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::remove_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveNodeSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/PauseMoves" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseMovesSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::PauseMovesRequest>
+                    for PauseMovesSvc<T> {
+                        type Response = super::PauseMovesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseMovesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::pause_moves(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseMovesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/ResumeMoves" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeMovesSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::ResumeMovesRequest>
+                    for ResumeMovesSvc<T> {
+                        type Response = super::ResumeMovesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeMovesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::resume_moves(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeMovesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/ListMoves" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListMovesSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::ListMovesRequest>
+                    for ListMovesSvc<T> {
+                        type Response = super::ListMovesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListMovesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::list_moves(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListMovesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/SetGroupCount" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetGroupCountSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::SetGroupCountRequest>
+                    for SetGroupCountSvc<T> {
+                        type Response = super::SetGroupCountResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetGroupCountRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::set_group_count(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetGroupCountSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/RecoverCluster" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecoverClusterSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::RecoverClusterRequest>
+                    for RecoverClusterSvc<T> {
+                        type Response = super::RecoverClusterResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecoverClusterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::recover_cluster(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecoverClusterSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/EraseDeletedData" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseDeletedDataSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::EraseDeletedDataRequest>
+                    for EraseDeletedDataSvc<T> {
+                        type Response = super::EraseDeletedDataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseDeletedDataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::erase_deleted_data(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseDeletedDataSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ClusterService/GetErasure" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetErasureSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetErasureRequest>
+                    for GetErasureSvc<T> {
+                        type Response = super::GetErasureResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetErasureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::get_erasure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetErasureSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ClusterServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.ClusterService";
+    impl<T> tonic::server::NamedService for ClusterServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A stored image that is a duplicate or a similar shot of a query image.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
@@ -10563,6 +8861,1466 @@ pub mod job_service_server {
     pub const SERVICE_NAME: &str = "omma.v1.JobService";
     impl<T> tonic::server::NamedService for JobServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
+/// the member that is most likely the original. An image belongs to at most one group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicateGroup {
+    /// The ID of the representative.
+    #[prost(string, tag = "1")]
+    pub group_id: ::prost::alloc::string::String,
+    /// 2 to 1000 images. The representative comes first, then the others by kind and ID.
+    #[prost(message, repeated, tag = "2")]
+    pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
+}
+impl ::prost::Name for DuplicateGroup {
+    const NAME: &'static str = "DuplicateGroup";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateGroup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateGroup".into()
+    }
+}
+/// A member of a duplicate group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicateImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// How the image relates to the representative. Absent for the representative.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relation: ::core::option::Option<Relation>,
+    /// False if the image is redundant, or if a user has hidden it.
+    #[prost(bool, tag = "3")]
+    pub keep: bool,
+    /// Why the preferred copy (see preferred_id) is better than this image, if known.
+    #[prost(enumeration = "KeepReason", tag = "4")]
+    #[serde(with = "crate::json::EnumName::<KeepReason>")]
+    pub reason: i32,
+    #[prost(enumeration = "Decision", tag = "5")]
+    #[serde(with = "crate::json::EnumName::<Decision>")]
+    pub decision: i32,
+    /// A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing.
+    #[prost(btree_map = "string, message", tag = "6")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
+    /// relation to that member. The exception is relation.transform, which is still relative to the representative.
+    #[prost(string, tag = "7")]
+    pub identical_to: ::prost::alloc::string::String,
+    #[prost(enumeration = "Verdict", tag = "8")]
+    #[serde(with = "crate::json::EnumName::<Verdict>")]
+    pub verdict: i32,
+    /// The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP.
+    #[prost(string, tag = "9")]
+    pub preferred_id: ::prost::alloc::string::String,
+    /// Why the image needs review. Only set if the verdict is REVIEW.
+    #[prost(enumeration = "ReviewReason", tag = "10")]
+    #[serde(with = "crate::json::EnumName::<ReviewReason>")]
+    pub review_reason: i32,
+    /// For REVIEW_REASON_EXTRA_DATA: what this image has and the preferred copy lacks. Each entry is the name of an
+    /// attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
+    #[prost(string, repeated, tag = "11")]
+    pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a hidden image: the copy that searches return in its place.
+    #[prost(string, tag = "12")]
+    pub kept_copy_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DuplicateImage {
+    const NAME: &'static str = "DuplicateImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateImage".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FindDuplicatesRequest {
+    const NAME: &'static str = "FindDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FindDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FindDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindDuplicatesResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub job: ::core::option::Option<Job>,
+}
+impl ::prost::Name for FindDuplicatesResponse {
+    const NAME: &'static str = "FindDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FindDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FindDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Only lists groups that contain a duplicate of this kind. Default: all groups, except those that only contain
+    /// similar shots.
+    #[prost(enumeration = "DuplicateKind", tag = "2")]
+    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
+    pub kind: i32,
+    /// The maximum number of groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
+    #[prost(int32, tag = "3")]
+    pub page_size: i32,
+    /// The next_page_token of the previous page. All other fields must be the same.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
+    #[prost(bool, tag = "5")]
+    pub include_parts: bool,
+}
+impl ::prost::Name for ListDuplicatesRequest {
+    const NAME: &'static str = "ListDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDuplicatesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<DuplicateGroup>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
+    #[prost(message, repeated, tag = "3")]
+    pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
+}
+impl ::prost::Name for ListDuplicatesResponse {
+    const NAME: &'static str = "ListDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DuplicateKindCount {
+    #[prost(enumeration = "DuplicateKind", tag = "1")]
+    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
+    pub kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub image_count: u64,
+    /// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
+    #[prost(uint64, tag = "3")]
+    pub hidden_count: u64,
+}
+impl ::prost::Name for DuplicateKindCount {
+    const NAME: &'static str = "DuplicateKindCount";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateKindCount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateKindCount".into()
+    }
+}
+/// Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
+/// has no effect.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecideDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The images to keep, overriding Omma's verdict. They must belong to groups.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The images to exclude from searches. They are still listed and counted. They must belong to groups, and each group
+    /// must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
+    /// filter that excludes the kept copy reveals the hidden image.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Sets of images that must never be grouped together again. Each image is unhidden, and immediately leaves its group,
+    /// unless it is the group's representative.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
+    /// Clears all decisions about these images. Images that had left a group rejoin it during the next job.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See UpsertImagesRequest.request_id.
+    #[prost(string, tag = "6")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Clears only the decisions to keep or hide these images.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DecideDuplicatesRequest {
+    const NAME: &'static str = "DecideDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DecideDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DecideDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageIds {
+    /// At least 2.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ImageIds {
+    const NAME: &'static str = "ImageIds";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ImageIds".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ImageIds".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecideDuplicatesResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+}
+impl ::prost::Name for DecideDuplicatesResponse {
+    const NAME: &'static str = "DecideDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DecideDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DecideDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// An image file. See NewImage.content.
+    #[prost(bytes = "bytes", tag = "2")]
+    #[serde(with = "crate::json::Base64")]
+    pub image: ::prost::bytes::Bytes,
+    /// The ID of a stored image, as an alternative to image. It is excluded from the results.
+    #[prost(string, tag = "3")]
+    pub image_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SearchDuplicatesRequest {
+    const NAME: &'static str = "SearchDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchDuplicatesResponse {
+    /// Up to 16 duplicates, the closest first. Hidden images are included.
+    #[prost(message, repeated, tag = "1")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// True if duplicates may be missing from the result, for one of these reasons:
+    /// - The query image or a candidate has no thumbnail.
+    /// - The query image has no embedding in the collection's vector space.
+    /// - The collection's embeddings are still being backfilled.
+    #[prost(bool, tag = "2")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub incomplete: bool,
+}
+impl ::prost::Name for SearchDuplicatesResponse {
+    const NAME: &'static str = "SearchDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareCollectionsRequest {
+    /// The collection whose images are the queries, such as a test set.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The collection to search, such as a training set. It may use different models.
+    #[prost(string, tag = "2")]
+    pub reference: ::prost::alloc::string::String,
+    /// The maximum number of images to check: 1 to 64; 0 means 32.
+    #[prost(int32, tag = "3")]
+    pub page_size: i32,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CompareCollectionsRequest {
+    const NAME: &'static str = "CompareCollectionsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CompareCollectionsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CompareCollectionsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompareCollectionsResponse {
+    /// The checked images that have duplicates or similar shots, ordered by ID.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<DuplicatesOfImage>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The number of images that were checked for this page.
+    #[prost(uint32, tag = "3")]
+    pub checked_count: u32,
+    /// The number of checked images for which some comparisons were skipped, so that duplicates may be missing. The cause
+    /// can be in either collection: see SearchDuplicatesResponse.incomplete.
+    #[prost(uint32, tag = "4")]
+    pub skipped_count: u32,
+}
+impl ::prost::Name for CompareCollectionsResponse {
+    const NAME: &'static str = "CompareCollectionsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CompareCollectionsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CompareCollectionsResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicatesOfImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// See SearchDuplicatesResponse.duplicates.
+    #[prost(message, repeated, tag = "2")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// See SearchDuplicatesResponse.incomplete.
+    #[prost(bool, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub incomplete: bool,
+}
+impl ::prost::Name for DuplicatesOfImage {
+    const NAME: &'static str = "DuplicatesOfImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicatesOfImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicatesOfImage".into()
+    }
+}
+/// Omma's recommendation for an image file.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Verdict {
+    Unspecified = 0,
+    /// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
+    Keep = 1,
+    /// The preferred copy has the same bytes or the same pixels as this file, and all of its metadata.
+    Redundant = 2,
+    /// The image is a duplicate, but deleting it might lose something. A user should review it.
+    Review = 3,
+}
+impl Verdict {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VERDICT_UNSPECIFIED",
+            Self::Keep => "VERDICT_KEEP",
+            Self::Redundant => "VERDICT_REDUNDANT",
+            Self::Review => "VERDICT_REVIEW",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VERDICT_UNSPECIFIED" => Some(Self::Unspecified),
+            "VERDICT_KEEP" => Some(Self::Keep),
+            "VERDICT_REDUNDANT" => Some(Self::Redundant),
+            "VERDICT_REVIEW" => Some(Self::Review),
+            _ => None,
+        }
+    }
+}
+/// Why a duplicate needs review.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ReviewReason {
+    Unspecified = 0,
+    /// One of the two copies is cropped, rotated or otherwise modified.
+    Edited = 1,
+    /// The image has something that the preferred copy lacks: see DuplicateImage.extras.
+    ExtraData = 2,
+    /// Either file may be the original. They look alike, but differ in size or encoding.
+    Ambiguous = 3,
+    /// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
+    FineDetail = 4,
+    /// The file is a symbolic link or a hard link.
+    SameFile = 5,
+    /// The files of the better copies are missing or damaged, or their images are hidden.
+    LastCopy = 6,
+    /// The copies have the same pixels and metadata, but their GPS locations may differ: see Collection.keep_gps.
+    UnknownLocation = 7,
+}
+impl ReviewReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REVIEW_REASON_UNSPECIFIED",
+            Self::Edited => "REVIEW_REASON_EDITED",
+            Self::ExtraData => "REVIEW_REASON_EXTRA_DATA",
+            Self::Ambiguous => "REVIEW_REASON_AMBIGUOUS",
+            Self::FineDetail => "REVIEW_REASON_FINE_DETAIL",
+            Self::SameFile => "REVIEW_REASON_SAME_FILE",
+            Self::LastCopy => "REVIEW_REASON_LAST_COPY",
+            Self::UnknownLocation => "REVIEW_REASON_UNKNOWN_LOCATION",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REVIEW_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "REVIEW_REASON_EDITED" => Some(Self::Edited),
+            "REVIEW_REASON_EXTRA_DATA" => Some(Self::ExtraData),
+            "REVIEW_REASON_AMBIGUOUS" => Some(Self::Ambiguous),
+            "REVIEW_REASON_FINE_DETAIL" => Some(Self::FineDetail),
+            "REVIEW_REASON_SAME_FILE" => Some(Self::SameFile),
+            "REVIEW_REASON_LAST_COPY" => Some(Self::LastCopy),
+            "REVIEW_REASON_UNKNOWN_LOCATION" => Some(Self::UnknownLocation),
+            _ => None,
+        }
+    }
+}
+/// Why one image is preferred to another.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum KeepReason {
+    Unspecified = 0,
+    /// A user chose it.
+    Decided = 1,
+    NotCropped = 2,
+    /// See Relation.is_edited.
+    NotEdited = 3,
+    /// The other image has fewer pixels. It may still be the original.
+    MorePixels = 4,
+    /// Both are equally good, and the preferred image's ID is shorter or sorts first.
+    FirstId = 5,
+    /// The other image has more pixels, but only the preferred one has the size that its camera recorded.
+    NotUpscaled = 6,
+    NotDamaged = 7,
+    /// The other image's file is missing.
+    NotMissing = 8,
+    /// The preferred image has metadata, or words in its file name, that the other image lacks.
+    MoreMetadata = 9,
+}
+impl KeepReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "KEEP_REASON_UNSPECIFIED",
+            Self::Decided => "KEEP_REASON_DECIDED",
+            Self::NotCropped => "KEEP_REASON_NOT_CROPPED",
+            Self::NotEdited => "KEEP_REASON_NOT_EDITED",
+            Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
+            Self::FirstId => "KEEP_REASON_FIRST_ID",
+            Self::NotUpscaled => "KEEP_REASON_NOT_UPSCALED",
+            Self::NotDamaged => "KEEP_REASON_NOT_DAMAGED",
+            Self::NotMissing => "KEEP_REASON_NOT_MISSING",
+            Self::MoreMetadata => "KEEP_REASON_MORE_METADATA",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "KEEP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "KEEP_REASON_DECIDED" => Some(Self::Decided),
+            "KEEP_REASON_NOT_CROPPED" => Some(Self::NotCropped),
+            "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
+            "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
+            "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
+            "KEEP_REASON_NOT_UPSCALED" => Some(Self::NotUpscaled),
+            "KEEP_REASON_NOT_DAMAGED" => Some(Self::NotDamaged),
+            "KEEP_REASON_NOT_MISSING" => Some(Self::NotMissing),
+            "KEEP_REASON_MORE_METADATA" => Some(Self::MoreMetadata),
+            _ => None,
+        }
+    }
+}
+/// A user's decision about a duplicate.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Decision {
+    /// No decision.
+    Unspecified = 0,
+    Kept = 1,
+    Hidden = 2,
+}
+impl Decision {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DECISION_UNSPECIFIED",
+            Self::Kept => "DECISION_KEPT",
+            Self::Hidden => "DECISION_HIDDEN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DECISION_UNSPECIFIED" => Some(Self::Unspecified),
+            "DECISION_KEPT" => Some(Self::Kept),
+            "DECISION_HIDDEN" => Some(Self::Hidden),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod duplicate_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+    /// It never pairs the images of different namespaces: see Collection.namespaced.
+    #[derive(Debug, Clone)]
+    pub struct DuplicateServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DuplicateServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DuplicateServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DuplicateServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DuplicateServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+        /// returned instead. A job only examines images that are new or changed since the previous job.
+        pub async fn find_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/FindDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the groups that the latest job found, ordered by ID.
+        pub async fn list_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/ListDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+        /// replaced.
+        pub async fn decide_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DecideDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/DecideDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
+        pub async fn search_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/SearchDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+        /// and stores nothing.
+        pub async fn compare_collections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareCollectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/CompareCollections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.DuplicateService", "CompareCollections"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod duplicate_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
+    #[async_trait]
+    pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
+        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
+        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+        /// returned instead. A job only examines images that are new or changed since the previous job.
+        async fn find_duplicates(
+            &self,
+            request: tonic::Request<super::FindDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Lists the groups that the latest job found, ordered by ID.
+        async fn list_duplicates(
+            &self,
+            request: tonic::Request<super::ListDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
+        /// replaced.
+        async fn decide_duplicates(
+            &self,
+            request: tonic::Request<super::DecideDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DecideDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
+        async fn search_duplicates(
+            &self,
+            request: tonic::Request<super::SearchDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
+        /// and stores nothing.
+        async fn compare_collections(
+            &self,
+            request: tonic::Request<super::CompareCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareCollectionsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+    /// It never pairs the images of different namespaces: see Collection.namespaced.
+    #[derive(Debug)]
+    pub struct DuplicateServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DuplicateServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DuplicateServiceServer<T>
+    where
+        T: DuplicateService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.DuplicateService/FindDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::FindDuplicatesRequest>
+                    for FindDuplicatesSvc<T> {
+                        type Response = super::FindDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::find_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/ListDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::ListDuplicatesRequest>
+                    for ListDuplicatesSvc<T> {
+                        type Response = super::ListDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::list_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/DecideDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecideDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::DecideDuplicatesRequest>
+                    for DecideDuplicatesSvc<T> {
+                        type Response = super::DecideDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecideDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::decide_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecideDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/SearchDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::SearchDuplicatesRequest>
+                    for SearchDuplicatesSvc<T> {
+                        type Response = super::SearchDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::search_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/CompareCollections" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompareCollectionsSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::CompareCollectionsRequest>
+                    for CompareCollectionsSvc<T> {
+                        type Response = super::CompareCollectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompareCollectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::compare_collections(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompareCollectionsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DuplicateServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
+    impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// The parts of a hit's score. semantic, keywords and boosts add up to Hit.score.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Explanation {
+    /// The contribution of vector similarity. Hit.scores has the similarity in each field.
+    #[prost(float, tag = "1")]
+    pub semantic: f32,
+    /// The contribution of keyword matches.
+    #[prost(float, tag = "2")]
+    pub keywords: f32,
+    /// The contribution of each entry of Query.boosts, in the same order.
+    #[prost(float, repeated, tag = "3")]
+    pub boosts: ::prost::alloc::vec::Vec<f32>,
+    /// The query terms that match the image.
+    #[prost(message, repeated, tag = "4")]
+    pub terms: ::prost::alloc::vec::Vec<TermScore>,
+}
+impl ::prost::Name for Explanation {
+    const NAME: &'static str = "Explanation";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Explanation".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Explanation".into()
+    }
+}
+/// The BM25 score of one query term for one image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TermScore {
+    /// The normalized word or phrase of the query.
+    #[prost(string, tag = "1")]
+    pub term: ::prost::alloc::string::String,
+    /// The attribute with the best match; "id" for the image's ID.
+    #[prost(string, tag = "2")]
+    pub attribute: ::prost::alloc::string::String,
+    /// The number of images in the collection that match the term.
+    #[prost(uint64, tag = "3")]
+    pub document_frequency: u64,
+    /// The inverse document frequency.
+    #[prost(float, tag = "4")]
+    pub idf: f32,
+    /// The term's BM25 score, before it is scaled to a share of Explanation.keywords.
+    #[prost(float, tag = "5")]
+    pub score: f32,
+}
+impl ::prost::Name for TermScore {
+    const NAME: &'static str = "TermScore";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.TermScore".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.TermScore".into()
+    }
+}
+/// The work of one step of a search. The steps and their counters are for diagnosis, and may change between versions.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchStep {
+    /// For example "encode", "keyword_statistics", "vector_search" or "facets".
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// For a step that runs in the shard groups, the sum over all groups.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration: ::core::option::Option<::prost_types::Duration>,
+    /// For example "compared_vectors" or "candidates".
+    #[prost(btree_map = "string, uint64", tag = "3")]
+    pub counters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+impl ::prost::Name for SearchStep {
+    const NAME: &'static str = "SearchStep";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchStep".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchStep".into()
+    }
+}
+/// Counts the hits of a result set by the values of an attribute, or by numeric ranges. Unless the total is capped, each
+/// count is the total of the same query with an additional filter for that value or range. See Query.include_total for
+/// the definition of the result set.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Facet {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// The maximum number of values to return: 1 to 1000; 0 means 10.
+    #[prost(uint32, tag = "2")]
+    pub max_values: u32,
+    /// Counts by ranges instead of by values: up to 100 ascending numbers. For example, 50 and 100 give the ranges below
+    /// 50, from 50 to below 100, and from 100.
+    #[prost(double, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub boundaries: ::prost::alloc::vec::Vec<f64>,
+}
+impl ::prost::Name for Facet {
+    const NAME: &'static str = "Facet";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Facet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Facet".into()
+    }
+}
+/// The result of one Facet.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FacetCounts {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Ordered by descending count, and then by value. Empty if the facet has boundaries.
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<FacetValue>,
+    /// In ascending order, including ranges without hits. Empty if the facet has no boundaries.
+    #[prost(message, repeated, tag = "3")]
+    pub ranges: ::prost::alloc::vec::Vec<FacetRange>,
+    /// Some values were omitted because of Facet.max_values or the size of the response.
+    #[prost(bool, tag = "4")]
+    pub truncated: bool,
+    /// The lowest number among the hits' values, for example for a price slider. Absent if no hit has a number.
+    #[prost(double, optional, tag = "5")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min: ::core::option::Option<f64>,
+    /// The highest number among the hits' values. Absent if no hit has a number.
+    #[prost(double, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max: ::core::option::Option<f64>,
+}
+impl ::prost::Name for FacetCounts {
+    const NAME: &'static str = "FacetCounts";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetCounts".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetCounts".into()
+    }
+}
+/// The number of hits with one value.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FacetValue {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: ::core::option::Option<AttributeValue>,
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+}
+impl ::prost::Name for FacetValue {
+    const NAME: &'static str = "FacetValue";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetValue".into()
+    }
+}
+/// The number of hits in a numeric range.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct FacetRange {
+    /// Absent for the first range.
+    #[prost(double, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_least: ::core::option::Option<f64>,
+    /// Absent for the last range.
+    #[prost(double, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub less_than: ::core::option::Option<f64>,
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+}
+impl ::prost::Name for FacetRange {
+    const NAME: &'static str = "FacetRange";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FacetRange".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FacetRange".into()
+    }
+}
+/// The size of a result set.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Total {
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    /// The query has more hits than Query.max_total, or its facets would have to examine too many images that are merged
+    /// or hidden. The count, the facets and the sorting then cover only the best hits.
+    #[prost(bool, tag = "2")]
+    pub capped: bool,
+}
+impl ::prost::Name for Total {
+    const NAME: &'static str = "Total";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Total".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Total".into()
     }
 }
 /// An image to store.
@@ -13379,607 +13137,973 @@ pub mod model_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
-/// the member that is most likely the original. An image belongs to at most one group.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
+/// What to search for.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicateGroup {
-    /// The ID of the representative.
-    #[prost(string, tag = "1")]
-    pub group_id: ::prost::alloc::string::String,
-    /// 2 to 1000 images. The representative comes first, then the others by kind and ID.
-    #[prost(message, repeated, tag = "2")]
-    pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
+pub struct Query {
+    /// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
+    /// images among them are excluded from the hits. If the model is calibrated (see Hit.relevance), a text target is
+    /// scaled to have the same influence as an image of equal weight.
+    #[prost(message, repeated, tag = "8")]
+    pub targets: ::prost::alloc::vec::Vec<WeightedTarget>,
+    /// The number of hits per page: 1 to 1000; 0 means 10.
+    #[prost(uint32, tag = "4")]
+    pub k: u32,
+    /// Omits hits with a lower score: -1 to 1.
+    #[prost(float, optional, tag = "5")]
+    pub min_score: ::core::option::Option<f32>,
+    /// Restricts the search to matching images. The search returns the best k of them, however selective the filter is.
+    #[prost(message, optional, tag = "6")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Limits the hits for each value of an attribute, for example to one per product.
+    #[prost(message, optional, tag = "9")]
+    pub group_by: ::core::option::Option<GroupBy>,
+    /// Trades latency for recall: 0.1 to 100. At 1, the search is calibrated for Collection.target_recall. Doubling the
+    /// value roughly doubles the work. 100 is an exact search. Default: 1.
+    #[prost(float, optional, tag = "10")]
+    pub accuracy: ::core::option::Option<f32>,
+    /// Omits hits with a lower relevance: 0 to 1. With 0.5, only good matches remain, so the result may be empty. Fails
+    /// with FAILED_PRECONDITION if the model is not calibrated.
+    #[prost(float, optional, tag = "11")]
+    pub min_relevance: ::core::option::Option<f32>,
+    /// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
+    /// calibrated, equal weights have equal influence. Default: the collection's default field. If the query is text and
+    /// that field's model cannot embed text, the newest ready field with a text-capable model is used instead.
+    #[prost(message, repeated, tag = "12")]
+    pub fields: ::prost::alloc::vec::Vec<WeightedField>,
+    /// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
+    #[prost(bool, tag = "13")]
+    pub collapse_duplicates: bool,
+    /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. By default, a hidden image is omitted as long as
+    /// the copy that was kept in its place satisfies the filter and matches the same keywords.
+    #[prost(bool, tag = "14")]
+    pub include_hidden: bool,
+    /// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
+    /// Hit.verified.
+    #[prost(message, optional, tag = "15")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// Ignores the embeddings of regions: see Field.source. Text queries always ignore them.
+    #[prost(bool, tag = "16")]
+    pub without_regions: bool,
+    /// The weight of diversity in maximal marginal relevance (MMR): 0 to 1. With 0.5, diversity and score are equally
+    /// important. Hits are selected from 4 × k candidates, and are returned in the order of selection. Default: 0.
+    #[prost(float, optional, tag = "17")]
+    pub diversity: ::core::option::Option<f32>,
+    /// The weight of keyword matches in a hybrid search: 0 to 100. See Hit.matches. 0 gives a purely semantic search.
+    /// Default: 1.
+    #[prost(float, optional, tag = "18")]
+    pub text_weight: ::core::option::Option<f32>,
+    /// For measuring recall: searches as if the stored image that is the first target were not indexed (leave-one-out).
+    /// Otherwise the index leads directly from it to its neighbors, which overestimates the recall of new queries.
+    #[prost(bool, tag = "19")]
+    pub treat_as_unseen: bool,
+    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
+    /// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query
+    /// reports the result.
+    #[prost(bool, tag = "20")]
+    pub parse_dates: bool,
+    /// Text for keyword search (BM25) that is not embedded: up to 1000 bytes. It can accompany an image or an embedding,
+    /// or stand alone. It replaces the keywords of a text target. Words in quotation marks match only as a phrase, and
+    /// -word or -"a phrase" excludes the images that contain it.
+    #[prost(string, tag = "21")]
+    pub keywords: ::prost::alloc::string::String,
+    /// Up to 8 boosts, which reorder the hits. min_score and min_relevance apply before boosting.
+    #[prost(message, repeated, tag = "22")]
+    pub boosts: ::prost::alloc::vec::Vec<Boost>,
+    /// Returns the size of the result set in SearchResponse.total. Implied by facets and order_by.
+    #[prost(bool, tag = "23")]
+    pub include_total: bool,
+    /// Up to 16 facets of the result set.
+    #[prost(message, repeated, tag = "24")]
+    pub facets: ::prost::alloc::vec::Vec<Facet>,
+    /// Sorts the result set by an attribute instead of by score. Cannot be combined with diversity.
+    #[prost(message, optional, tag = "25")]
+    pub order_by: ::core::option::Option<OrderBy>,
+    /// The maximum size of the result set: 1 to 10,000; 0 means 1000.
+    #[prost(uint32, tag = "26")]
+    pub max_total: u32,
+    /// Returns Hit.explanation and SearchResponse.steps.
+    #[prost(bool, tag = "27")]
+    pub explain: bool,
+    /// Detects objects in the query image, and also searches for each of them: see SearchResponse.objects. The target must
+    /// be image or image_id, without a box. Not supported by BatchSearch.
+    #[prost(message, optional, boxed, tag = "28")]
+    pub objects: ::core::option::Option<::prost::alloc::boxed::Box<ObjectQuery>>,
+    /// Merges neighboring video frames with similar scores into one hit: see Hit.moment. Other images are not affected.
+    /// k, group_by, the total, facets and order_by then apply to moments, each of which has the attributes of its best
+    /// frame. Moments are formed from the best max_total images. If that limit is reached and one video has more than 50
+    /// of them, a second retrieval adds up to max_total images, with at most 50 frames of each video. A page beyond these
+    /// moments fails with INVALID_ARGUMENT.
+    #[prost(bool, tag = "29")]
+    pub moments: bool,
+    /// Set either this or targets. Both may be absent if keywords is set.
+    #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
+    pub target: ::core::option::Option<query::Target>,
 }
-impl ::prost::Name for DuplicateGroup {
-    const NAME: &'static str = "DuplicateGroup";
+/// Nested message and enum types in `Query`.
+pub mod query {
+    /// Set either this or targets. Both may be absent if keywords is set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Target {
+        /// An image file. See NewImage.content.
+        #[prost(bytes, tag = "1")]
+        Image(::prost::bytes::Bytes),
+        /// A query vector. `fields` may name at most one field to search, and defaults to Collection.embedding_field.
+        #[prost(message, tag = "2")]
+        Embedding(super::Embedding),
+        /// The ID of a stored image ("more like this"). That image is excluded from the hits.
+        #[prost(string, tag = "3")]
+        ImageId(::prost::alloc::string::String),
+        /// A hybrid (semantic and keyword) query of up to 1000 bytes, such as "a red bicycle" or "IMG_0417". Fields whose
+        /// models have no text encoder are skipped. Fails with FAILED_PRECONDITION if no field remains and no keyword
+        /// matches. Dates are ordinary text unless parse_dates is set. See keywords for the syntax.
+        #[prost(string, tag = "7")]
+        Text(::prost::alloc::string::String),
+    }
+}
+impl ::prost::Name for Query {
+    const NAME: &'static str = "Query";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateGroup".into()
+        "omma.v1.Query".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateGroup".into()
+        "/omma.v1.Query".into()
     }
 }
-/// A member of a duplicate group.
+/// Sorts hits by a number, a timestamp or a string. A list is sorted by the member that comes first. Hits without the
+/// attribute come last, and ties are ordered by ID.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OrderBy {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub descending: bool,
+}
+impl ::prost::Name for OrderBy {
+    const NAME: &'static str = "OrderBy";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.OrderBy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.OrderBy".into()
+    }
+}
+/// Which objects to detect in a query image.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObjectQuery {
+    /// The field whose detector and labels to use. Default: the newest field with the source "objects". If the collection
+    /// has none, labels must be set, and the cluster must have exactly one detector.
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// Replaces the field's labels: see ObjectSettings.labels.
+    #[prost(string, repeated, tag = "2")]
+    pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Objects with a lower score are ignored: 0 to 1. Default: 0.01.
+    #[prost(float, optional, tag = "3")]
+    pub min_score: ::core::option::Option<f32>,
+    /// Searches for only this many of the most prominent objects: 1 to 16; 0 means 8.
+    #[prost(uint32, tag = "4")]
+    pub max_objects: u32,
+}
+impl ::prost::Name for ObjectQuery {
+    const NAME: &'static str = "ObjectQuery";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectQuery".into()
+    }
+}
+/// An object in the query image, and the images that are similar to it.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicateImage {
+pub struct ObjectHits {
+    /// See DetectedObject.
     #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// How the image relates to the representative. Absent for the representative.
+    pub label: ::prost::alloc::string::String,
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// The first page of the same query with this box as Query.box, and without facets or a total.
+    #[prost(message, repeated, tag = "4")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    /// Some hits were omitted, because the response would exceed 4 MiB. Search with the box to get them.
+    #[prost(bool, tag = "5")]
+    pub truncated: bool,
+}
+impl ::prost::Name for ObjectHits {
+    const NAME: &'static str = "ObjectHits";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ObjectHits".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ObjectHits".into()
+    }
+}
+/// A field in a query.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WeightedField {
+    /// See Field.name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 0.001 to 100. Default: 1.
+    #[prost(float, optional, tag = "2")]
+    pub weight: ::core::option::Option<f32>,
+}
+impl ::prost::Name for WeightedField {
+    const NAME: &'static str = "WeightedField";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WeightedField".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WeightedField".into()
+    }
+}
+/// One of several targets of a query.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WeightedTarget {
+    /// -100 to 100, but not 0. A negative weight penalizes similar images. Default: 1.
+    #[prost(float, optional, tag = "5")]
+    pub weight: ::core::option::Option<f32>,
+    /// See Query.box.
+    #[prost(message, optional, tag = "6")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    #[prost(oneof = "weighted_target::Target", tags = "1, 2, 3, 4")]
+    pub target: ::core::option::Option<weighted_target::Target>,
+}
+/// Nested message and enum types in `WeightedTarget`.
+pub mod weighted_target {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Target {
+        #[prost(bytes, tag = "1")]
+        Image(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Embedding(super::Embedding),
+        #[prost(string, tag = "3")]
+        ImageId(::prost::alloc::string::String),
+        #[prost(string, tag = "4")]
+        Text(::prost::alloc::string::String),
+    }
+}
+impl ::prost::Name for WeightedTarget {
+    const NAME: &'static str = "WeightedTarget";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WeightedTarget".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WeightedTarget".into()
+    }
+}
+/// Limits the number of hits that share a value of an attribute. Images without the attribute are not limited. An image
+/// with a list counts toward each of its members, and is omitted if any of them has reached the limit.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupBy {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// The maximum number of hits for each value: 1 to 1000; 0 means 1.
+    #[prost(uint32, tag = "2")]
+    pub max_hits: u32,
+}
+impl ::prost::Name for GroupBy {
+    const NAME: &'static str = "GroupBy";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GroupBy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GroupBy".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    #[serde(skip)]
+    pub query: ::core::option::Option<Query>,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    /// Accepts a result to which some shard groups did not contribute. By default, such a search fails with UNAVAILABLE.
+    #[prost(bool, tag = "5")]
+    pub allow_partial: bool,
+    /// Returns the attributes of each hit.
+    #[prost(bool, tag = "6")]
+    pub include_attributes: bool,
+    /// Returns only these attributes, file attributes and fields: up to 64. Implies include_attributes.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
+    /// The next_page_token of the previous page, which may come from BatchSearch. The collection and the query must be the
+    /// same, except for k and accuracy. Each page has the best images that no earlier page returned, so none is repeated
+    /// or skipped. group_by and collapse_duplicates apply across pages, while diversity and verification reorder each
+    /// page. An alias is resolved once, for the first page. Fails with INVALID_ARGUMENT unless the page begins within the
+    /// first 10,000 hits.
+    #[prost(string, tag = "9")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SearchRequest {
+    const NAME: &'static str = "SearchRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchResponse {
+    /// Verified hits come first. The others are ordered by descending score and then by ID, unless Query.diversity or
+    /// Query.order_by is set.
+    #[prost(message, repeated, tag = "1")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relation: ::core::option::Option<Relation>,
-    /// False if the image is redundant, or if a user has hidden it.
-    #[prost(bool, tag = "3")]
-    pub keep: bool,
-    /// Why the preferred copy (see preferred_id) is better than this image, if known.
-    #[prost(enumeration = "KeepReason", tag = "4")]
-    #[serde(with = "crate::json::EnumName::<KeepReason>")]
-    pub reason: i32,
-    #[prost(enumeration = "Decision", tag = "5")]
-    #[serde(with = "crate::json::EnumName::<Decision>")]
-    pub decision: i32,
-    /// A subset of Image.file_attributes: width, height, bytes, format, page, pages, taken, camera, folder and missing.
-    #[prost(btree_map = "string, message", tag = "6")]
+    pub coverage: ::core::option::Option<Coverage>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timings: ::core::option::Option<SearchTimings>,
+    /// The query words that are outside the model's vocabulary, and that match no hit as keywords.
+    #[prost(string, repeated, tag = "4")]
+    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Attributes in the query that no image has, and that are probably misspelled. The filter is only checked if no image
+    /// matches it, and boosts only if no hit is boosted, or with Query.explain.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The fields that were searched.
+    #[prost(string, repeated, tag = "6")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each field that the query uses, the number of images in the collection that have no value
+    /// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
+    /// incomplete if this is not empty. The counts may be too high during resharding.
+    #[prost(btree_map = "string, uint64", tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// Empty if there are no more hits. The page that a token leads to may be empty. The token does not
+    /// expire, and every coordinator accepts it. It grows by 8 characters for each hit, and for each group_by value.
+    #[prost(string, tag = "8")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
+    #[prost(bool, tag = "9")]
+    pub truncated: bool,
+    /// The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
+    /// "price = '8'", or vice versa. Only set if no image matches the filter.
+    #[prost(string, repeated, tag = "10")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent unless the query text has a negation, or a date that was parsed: see Query.parse_dates.
+    #[prost(message, optional, tag = "11")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parsed_query: ::core::option::Option<ParsedQuery>,
+    /// The size of the result set: see Query.include_total. Only returned with the first page.
+    #[prost(message, optional, tag = "12")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: ::core::option::Option<Total>,
+    /// One for each entry of Query.facets, in the same order. Only returned with the first page.
+    #[prost(message, repeated, tag = "13")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub facets: ::prost::alloc::vec::Vec<FacetCounts>,
+    /// The work of each step, in the order of execution. Only returned with Query.explain.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub steps: ::prost::alloc::vec::Vec<SearchStep>,
+    /// The objects in the query image, in descending order of score. Only returned with Query.objects, on the first page.
+    #[prost(message, repeated, tag = "15")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub objects: ::prost::alloc::vec::Vec<ObjectHits>,
+}
+impl ::prost::Name for SearchResponse {
+    const NAME: &'static str = "SearchResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchResponse".into()
+    }
+}
+/// The date and the negation that were detected in a text query. Text in quotation marks is not parsed.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ParsedQuery {
+    /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
+    #[prost(string, tag = "1")]
+    pub date: ::prost::alloc::string::String,
+    /// The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date.
+    #[prost(string, tag = "2")]
+    pub filter: ::prost::alloc::string::String,
+    /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    /// The words after "without", "no", "not" or "except". Images whose text has the negated word rank lower, but are not
+    /// excluded. Models ignore negations, so a client should send these words as a separate target with a negative weight.
+    #[prost(string, tag = "4")]
+    pub negated: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ParsedQuery {
+    const NAME: &'static str = "ParsedQuery";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ParsedQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ParsedQuery".into()
+    }
+}
+/// One result of a search.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Hit {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The cosine similarity to the query: -1 to 1. Its scale depends on the model and on the type of query. When scores
+    /// are fused, regions are slightly discounted, and so are images that lack the colors which the query names. A query
+    /// that names only colors scores 1. Keyword matches and boosts add to the score, so it can exceed 1.
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The score on a calibrated scale that is comparable across models and queries: 0 to 1. Matching images have at least
+    /// 0.5, unrelated ones about 0.05, and verified ones 1. A query by embedding is calibrated like a query by image.
+    /// Boosts do not change it. Absent if the model is not calibrated, or if clients supply the embeddings.
+    #[prost(float, optional, tag = "4")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relevance: ::core::option::Option<f32>,
+    /// See Image.file_attributes and Image.fields. Both are returned with attributes.
+    #[prost(btree_map = "string, message", tag = "5")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
-    /// relation to that member. The exception is relation.transform, which is still relative to the representative.
-    #[prost(string, tag = "7")]
-    pub identical_to: ::prost::alloc::string::String,
-    #[prost(enumeration = "Verdict", tag = "8")]
-    #[serde(with = "crate::json::EnumName::<Verdict>")]
-    pub verdict: i32,
-    /// The copy that Omma recommends keeping instead of this image. Empty if the verdict is KEEP.
-    #[prost(string, tag = "9")]
-    pub preferred_id: ::prost::alloc::string::String,
-    /// Why the image needs review. Only set if the verdict is REVIEW.
-    #[prost(enumeration = "ReviewReason", tag = "10")]
-    #[serde(with = "crate::json::EnumName::<ReviewReason>")]
-    pub review_reason: i32,
-    /// For REVIEW_REASON_EXTRA_DATA: what this image has and the preferred copy lacks. Each entry is the name of an
-    /// attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
-    #[prost(string, repeated, tag = "11")]
-    pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For a hidden image: the copy that searches return in its place.
-    #[prost(string, tag = "12")]
-    pub kept_copy_id: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, message", tag = "9")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The region or crop that produced the score. Absent if it was the whole image.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// Geometric verification found the query image in this hit's thumbnail, at `box`. Verified hits come first, regardless
+    /// of score. Verification only runs for a query with a single image, on up to 24 candidates. If the query has a box,
+    /// these are the top hits. Otherwise they are the hits with a region that scores almost as well as the best hit.
+    #[prost(bool, tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub verified: bool,
+    /// For a recommendation: the ID of the liked image that it is based on.
+    #[prost(string, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub seed_id: ::prost::alloc::string::String,
+    /// The cosine similarity in each searched field before fusion, by field name. Region embeddings count as a separate
+    /// field. Empty if only one field was searched.
+    #[prost(btree_map = "string, float", tag = "10")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub scores: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        f32,
+    >,
+    /// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
+    #[prost(bytes = "vec", tag = "11")]
+    #[serde(with = "crate::json::Base64")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub thumbnail: ::prost::alloc::vec::Vec<u8>,
+    /// The keyword matches that raised the score. Keyword search covers the ID, the attributes folder, title, caption,
+    /// keywords, subtitles and page_text, Collection.text_attributes, and TEXT fields.
+    #[prost(message, repeated, tag = "12")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub matches: ::prost::alloc::vec::Vec<TextMatch>,
+    /// The parts of the score. Only returned with Query.explain.
+    #[prost(message, optional, tag = "13")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: ::core::option::Option<Explanation>,
+    /// See Image.objects. Returned with attributes, unless attribute_names omits the name of their field.
+    #[prost(message, repeated, tag = "14")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub objects: ::prost::alloc::vec::Vec<DetectedObject>,
+    /// The part of a video that this hit is the best frame of. Only returned with Query.moments, and only for a frame: an
+    /// image with an ID such as "cam2.mp4#t=94.0".
+    #[prost(message, optional, tag = "15")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: ::core::option::Option<Moment>,
 }
-impl ::prost::Name for DuplicateImage {
-    const NAME: &'static str = "DuplicateImage";
+impl ::prost::Name for Hit {
+    const NAME: &'static str = "Hit";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateImage".into()
+        "omma.v1.Hit".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateImage".into()
+        "/omma.v1.Hit".into()
     }
 }
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FindDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for FindDuplicatesRequest {
-    const NAME: &'static str = "FindDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FindDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FindDuplicatesRequest".into()
-    }
-}
+/// A continuous part of a video that matches a query. Times are in seconds from the start of the video.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FindDuplicatesResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub job: ::core::option::Option<Job>,
+pub struct Moment {
+    /// The video's ID, such as "cam2.mp4".
+    #[prost(string, tag = "1")]
+    pub video: ::prost::alloc::string::String,
+    #[prost(double, tag = "2")]
+    pub start_second: f64,
+    /// The end of the last frame, or its start if it lacks the attribute end_second.
+    #[prost(double, tag = "3")]
+    pub end_second: f64,
+    /// The time of the best frame.
+    #[prost(double, tag = "4")]
+    pub best_second: f64,
+    /// The number of frames that were merged: at least 1.
+    #[prost(uint32, tag = "5")]
+    pub frame_count: u32,
+    /// The frames come from a live camera, and the times are Unix times.
+    #[prost(bool, tag = "6")]
+    pub live: bool,
 }
-impl ::prost::Name for FindDuplicatesResponse {
-    const NAME: &'static str = "FindDuplicatesResponse";
+impl ::prost::Name for Moment {
+    const NAME: &'static str = "Moment";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FindDuplicatesResponse".into()
+        "omma.v1.Moment".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FindDuplicatesResponse".into()
+        "/omma.v1.Moment".into()
     }
 }
+/// The keyword matches in one attribute or field.
 #[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListDuplicatesRequest {
+pub struct TextMatch {
+    /// Name of the attribute or field; "id" for the image's ID.
     #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Only lists groups that contain a duplicate of this kind. Default: all groups, except those that only contain
-    /// similar shots.
-    #[prost(enumeration = "DuplicateKind", tag = "2")]
-    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Up to 8 excerpts that contain a matching word, in their original spelling. An excerpt is delimited by spaces or
+    /// slashes: the query "0417" gives "IMG_0417.jpg".
+    #[prost(string, repeated, tag = "2")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The weakest kind of match among the words.
+    #[prost(enumeration = "TextMatchKind", tag = "3")]
+    #[serde(with = "crate::json::EnumName::<TextMatchKind>")]
     pub kind: i32,
-    /// The maximum number of groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
-    #[prost(int32, tag = "3")]
-    pub page_size: i32,
-    /// The next_page_token of the previous page. All other fields must be the same.
-    #[prost(string, tag = "4")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
-    #[prost(bool, tag = "5")]
-    pub include_parts: bool,
 }
-impl ::prost::Name for ListDuplicatesRequest {
-    const NAME: &'static str = "ListDuplicatesRequest";
+impl ::prost::Name for TextMatch {
+    const NAME: &'static str = "TextMatch";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListDuplicatesRequest".into()
+        "omma.v1.TextMatch".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListDuplicatesRequest".into()
+        "/omma.v1.TextMatch".into()
     }
 }
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListDuplicatesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub groups: ::prost::alloc::vec::Vec<DuplicateGroup>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
-    #[prost(message, repeated, tag = "3")]
-    pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
-}
-impl ::prost::Name for ListDuplicatesResponse {
-    const NAME: &'static str = "ListDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListDuplicatesResponse".into()
-    }
-}
+/// Duration of each step, measured by the coordinator.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DuplicateKindCount {
-    #[prost(enumeration = "DuplicateKind", tag = "1")]
-    #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
-    pub kind: i32,
-    #[prost(uint64, tag = "2")]
-    pub image_count: u64,
-    /// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
-    #[prost(uint64, tag = "3")]
-    pub hidden_count: u64,
+pub struct SearchTimings {
+    #[prost(message, optional, tag = "1")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: ::core::option::Option<::prost_types::Duration>,
+    /// The time to embed the query image, including the network. Zero for other queries.
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encode: ::core::option::Option<::prost_types::Duration>,
+    /// The part of encode that was spent on decoding and resizing.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decode: ::core::option::Option<::prost_types::Duration>,
+    /// The part of encode that was spent waiting for a batch.
+    #[prost(message, optional, tag = "4")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encode_queue: ::core::option::Option<::prost_types::Duration>,
+    /// The part of encode that was spent in the model.
+    #[prost(message, optional, tag = "5")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inference: ::core::option::Option<::prost_types::Duration>,
+    /// Searches in all shard groups, which run in parallel.
+    #[prost(message, optional, tag = "6")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fan_out: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "7")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merge: ::core::option::Option<::prost_types::Duration>,
+    /// The time for geometric verification, if it ran: see Hit.verified.
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rerank: ::core::option::Option<::prost_types::Duration>,
 }
-impl ::prost::Name for DuplicateKindCount {
-    const NAME: &'static str = "DuplicateKindCount";
+impl ::prost::Name for SearchTimings {
+    const NAME: &'static str = "SearchTimings";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateKindCount".into()
+        "omma.v1.SearchTimings".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateKindCount".into()
+        "/omma.v1.SearchTimings".into()
     }
 }
-/// Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
-/// has no effect.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DecideDuplicatesRequest {
+pub struct BatchSearchRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// The images to keep, overriding Omma's verdict. They must belong to groups.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The images to exclude from searches. They are still listed and counted. They must belong to groups, and each group
-    /// must retain a visible image as the kept copy. A search only hides an image if it can find the kept copy, so a
-    /// filter that excludes the kept copy reveals the hidden image.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Sets of images that must never be grouped together again. Each image is unhidden, and immediately leaves its group,
-    /// unless it is the group's representative.
+    /// 1 to 64.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(skip)]
+    pub queries: ::prost::alloc::vec::Vec<Query>,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
+    pub consistency: i32,
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
-    pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
-    /// Clears all decisions about these images. Images that had left a group rejoin it during the next job.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See UpsertImagesRequest.request_id.
-    #[prost(string, tag = "6")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Clears only the decisions to keep or hide these images.
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "5")]
+    pub allow_partial: bool,
+    #[prost(bool, tag = "6")]
+    pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
     #[prost(string, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json::list")]
-    pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
 }
-impl ::prost::Name for DecideDuplicatesRequest {
-    const NAME: &'static str = "DecideDuplicatesRequest";
+impl ::prost::Name for BatchSearchRequest {
+    const NAME: &'static str = "BatchSearchRequest";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DecideDuplicatesRequest".into()
+        "omma.v1.BatchSearchRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DecideDuplicatesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImageIds {
-    /// At least 2.
-    #[prost(string, repeated, tag = "1")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ImageIds {
-    const NAME: &'static str = "ImageIds";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ImageIds".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ImageIds".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DecideDuplicatesResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_token: ::core::option::Option<SessionToken>,
-}
-impl ::prost::Name for DecideDuplicatesResponse {
-    const NAME: &'static str = "DecideDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DecideDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DecideDuplicatesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SearchDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// An image file. See NewImage.content.
-    #[prost(bytes = "bytes", tag = "2")]
-    #[serde(with = "crate::json::Base64")]
-    pub image: ::prost::bytes::Bytes,
-    /// The ID of a stored image, as an alternative to image. It is excluded from the results.
-    #[prost(string, tag = "3")]
-    pub image_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SearchDuplicatesRequest {
-    const NAME: &'static str = "SearchDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchDuplicatesRequest".into()
+        "/omma.v1.BatchSearchRequest".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchDuplicatesResponse {
-    /// Up to 16 duplicates, the closest first. Hidden images are included.
+pub struct BatchSearchResponse {
+    /// In the order of the request.
     #[prost(message, repeated, tag = "1")]
-    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-    /// True if duplicates may be missing from the result, for one of these reasons:
-    /// - The query image or a candidate has no thumbnail.
-    /// - The query image has no embedding in the collection's vector space.
-    /// - The collection's embeddings are still being backfilled.
-    #[prost(bool, tag = "2")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub incomplete: bool,
+    pub results: ::prost::alloc::vec::Vec<BatchSearchResult>,
 }
-impl ::prost::Name for SearchDuplicatesResponse {
-    const NAME: &'static str = "SearchDuplicatesResponse";
+impl ::prost::Name for BatchSearchResponse {
+    const NAME: &'static str = "BatchSearchResponse";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchDuplicatesResponse".into()
+        "omma.v1.BatchSearchResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchDuplicatesResponse".into()
+        "/omma.v1.BatchSearchResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSearchResult {
+    /// Absent if error is set.
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    pub response: ::core::option::Option<SearchResponse>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+}
+impl ::prost::Name for BatchSearchResult {
+    const NAME: &'static str = "BatchSearchResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchSearchResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchSearchResult".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CompareCollectionsRequest {
-    /// The collection whose images are the queries, such as a test set.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// The collection to search, such as a training set. It may use different models.
-    #[prost(string, tag = "2")]
-    pub reference: ::prost::alloc::string::String,
-    /// The maximum number of images to check: 1 to 64; 0 means 32.
-    #[prost(int32, tag = "3")]
-    pub page_size: i32,
-    /// The next_page_token of the previous page.
-    #[prost(string, tag = "4")]
+    /// The IDs of positive examples: at least one, and up to 1000 together with dislikes. Examples are excluded from the
+    /// hits.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The IDs of negative examples. Each is subtracted from the interest that is most similar to it.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Query.k.
+    #[prost(uint32, tag = "4")]
+    pub k: u32,
+    #[prost(message, optional, tag = "5")]
+    pub filter: ::core::option::Option<Filter>,
+    /// The field to compare. Empty: the collection's default field.
+    #[prost(string, tag = "6")]
+    pub field: ::prost::alloc::string::String,
+    /// See Query.diversity. It applies within each interest.
+    #[prost(float, optional, tag = "7")]
+    pub diversity: ::core::option::Option<f32>,
+    /// See Query.collapse_duplicates.
+    #[prost(bool, tag = "8")]
+    pub collapse_duplicates: bool,
+    #[prost(enumeration = "Consistency", tag = "9")]
+    #[serde(with = "crate::json::EnumName::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "11")]
+    pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "13")]
+    pub include_thumbnail: bool,
+    /// See SearchRequest.page_token. The likes and dislikes may change from page to page.
+    #[prost(string, tag = "14")]
     pub page_token: ::prost::alloc::string::String,
 }
-impl ::prost::Name for CompareCollectionsRequest {
-    const NAME: &'static str = "CompareCollectionsRequest";
+impl ::prost::Name for RecommendRequest {
+    const NAME: &'static str = "RecommendRequest";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CompareCollectionsRequest".into()
+        "omma.v1.RecommendRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CompareCollectionsRequest".into()
+        "/omma.v1.RecommendRequest".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CompareCollectionsResponse {
-    /// The checked images that have duplicates or similar shots, ordered by ID.
+pub struct RecommendResponse {
+    /// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is the similarity to the
+    /// interest that produced the hit.
     #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<DuplicatesOfImage>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    /// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
+    /// if no like remains.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of the field that was compared.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+    /// See SearchResponse.missing_counts.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub missing_counts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// See SearchResponse.unknown_attributes.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See SearchResponse.next_page_token.
+    #[prost(string, tag = "6")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// The number of images that were checked for this page.
-    #[prost(uint32, tag = "3")]
-    pub checked_count: u32,
-    /// The number of checked images for which some comparisons were skipped, so that duplicates may be missing. The cause
-    /// can be in either collection: see SearchDuplicatesResponse.incomplete.
-    #[prost(uint32, tag = "4")]
-    pub skipped_count: u32,
+    /// See SearchResponse.truncated.
+    #[prost(bool, tag = "7")]
+    pub truncated: bool,
+    /// See SearchResponse.mistyped_attributes.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-impl ::prost::Name for CompareCollectionsResponse {
-    const NAME: &'static str = "CompareCollectionsResponse";
+impl ::prost::Name for RecommendResponse {
+    const NAME: &'static str = "RecommendResponse";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CompareCollectionsResponse".into()
+        "omma.v1.RecommendResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CompareCollectionsResponse".into()
+        "/omma.v1.RecommendResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 64.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
+    /// The field whose vector space to use. The default is chosen as for Query.fields.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedRequest {
+    const NAME: &'static str = "EmbedRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedRequest".into()
+    }
+}
+/// Either an image file or a string.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmbedInput {
+    /// See NewImage.content.
+    #[prost(bytes = "bytes", tag = "1")]
+    #[serde(with = "crate::json::Base64")]
+    pub image: ::prost::bytes::Bytes,
+    /// See Query.text.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedInput {
+    const NAME: &'static str = "EmbedInput";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedInput".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedInput".into()
     }
 }
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicatesOfImage {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// See SearchDuplicatesResponse.duplicates.
-    #[prost(message, repeated, tag = "2")]
-    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-    /// See SearchDuplicatesResponse.incomplete.
-    #[prost(bool, tag = "3")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub incomplete: bool,
+pub struct EmbedResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<EmbedResult>,
+    /// Name of the field. Only embeddings of the same field can be compared.
+    #[prost(string, tag = "2")]
+    pub field: ::prost::alloc::string::String,
 }
-impl ::prost::Name for DuplicatesOfImage {
-    const NAME: &'static str = "DuplicatesOfImage";
+impl ::prost::Name for EmbedResponse {
+    const NAME: &'static str = "EmbedResponse";
     const PACKAGE: &'static str = "omma.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicatesOfImage".into()
+        "omma.v1.EmbedResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicatesOfImage".into()
+        "/omma.v1.EmbedResponse".into()
     }
 }
-/// Omma's recommendation for an image file.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedResult {
+    /// A unit-length embedding. Absent if error is set, or if the model knows no word of the text. The built-in model
+    /// ignores color words.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embedding: ::core::option::Option<Embedding>,
+    /// See SearchResponse.unknown_words.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+}
+impl ::prost::Name for EmbedResult {
+    const NAME: &'static str = "EmbedResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedResult".into()
+    }
+}
+/// How a word matches a query word, from strongest to weakest.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Verdict {
+pub enum TextMatchKind {
     Unspecified = 0,
-    /// The image is the best copy, or is not a duplicate, or a user has decided to keep it.
-    Keep = 1,
-    /// The preferred copy has the same bytes or the same pixels as this file, and all of its metadata.
-    Redundant = 2,
-    /// The image is a duplicate, but deleting it might lose something. A user should review it.
-    Review = 3,
+    /// The words differ at most in case and accents. Quoted words must match exactly.
+    Exact = 1,
+    /// Another form of the query word: it has the same stem, is a synonym, or is written with other separators.
+    Variant = 2,
+    /// The word begins with the query word.
+    Prefix = 3,
+    /// One letter is missing, added or wrong, or two are swapped.
+    Typo = 4,
 }
-impl Verdict {
+impl TextMatchKind {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "VERDICT_UNSPECIFIED",
-            Self::Keep => "VERDICT_KEEP",
-            Self::Redundant => "VERDICT_REDUNDANT",
-            Self::Review => "VERDICT_REVIEW",
+            Self::Unspecified => "TEXT_MATCH_KIND_UNSPECIFIED",
+            Self::Exact => "TEXT_MATCH_KIND_EXACT",
+            Self::Variant => "TEXT_MATCH_KIND_VARIANT",
+            Self::Prefix => "TEXT_MATCH_KIND_PREFIX",
+            Self::Typo => "TEXT_MATCH_KIND_TYPO",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "VERDICT_UNSPECIFIED" => Some(Self::Unspecified),
-            "VERDICT_KEEP" => Some(Self::Keep),
-            "VERDICT_REDUNDANT" => Some(Self::Redundant),
-            "VERDICT_REVIEW" => Some(Self::Review),
-            _ => None,
-        }
-    }
-}
-/// Why a duplicate needs review.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ReviewReason {
-    Unspecified = 0,
-    /// One of the two copies is cropped, rotated or otherwise modified.
-    Edited = 1,
-    /// The image has something that the preferred copy lacks: see DuplicateImage.extras.
-    ExtraData = 2,
-    /// Either file may be the original. They look alike, but differ in size or encoding.
-    Ambiguous = 3,
-    /// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
-    FineDetail = 4,
-    /// The file is a symbolic link or a hard link.
-    SameFile = 5,
-    /// The files of the better copies are missing or damaged, or their images are hidden.
-    LastCopy = 6,
-    /// The copies have the same pixels and metadata, but their GPS locations may differ: see Collection.keep_gps.
-    UnknownLocation = 7,
-}
-impl ReviewReason {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "REVIEW_REASON_UNSPECIFIED",
-            Self::Edited => "REVIEW_REASON_EDITED",
-            Self::ExtraData => "REVIEW_REASON_EXTRA_DATA",
-            Self::Ambiguous => "REVIEW_REASON_AMBIGUOUS",
-            Self::FineDetail => "REVIEW_REASON_FINE_DETAIL",
-            Self::SameFile => "REVIEW_REASON_SAME_FILE",
-            Self::LastCopy => "REVIEW_REASON_LAST_COPY",
-            Self::UnknownLocation => "REVIEW_REASON_UNKNOWN_LOCATION",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "REVIEW_REASON_UNSPECIFIED" => Some(Self::Unspecified),
-            "REVIEW_REASON_EDITED" => Some(Self::Edited),
-            "REVIEW_REASON_EXTRA_DATA" => Some(Self::ExtraData),
-            "REVIEW_REASON_AMBIGUOUS" => Some(Self::Ambiguous),
-            "REVIEW_REASON_FINE_DETAIL" => Some(Self::FineDetail),
-            "REVIEW_REASON_SAME_FILE" => Some(Self::SameFile),
-            "REVIEW_REASON_LAST_COPY" => Some(Self::LastCopy),
-            "REVIEW_REASON_UNKNOWN_LOCATION" => Some(Self::UnknownLocation),
-            _ => None,
-        }
-    }
-}
-/// Why one image is preferred to another.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum KeepReason {
-    Unspecified = 0,
-    /// A user chose it.
-    Decided = 1,
-    NotCropped = 2,
-    /// See Relation.is_edited.
-    NotEdited = 3,
-    /// The other image has fewer pixels. It may still be the original.
-    MorePixels = 4,
-    /// Both are equally good, and the preferred image's ID is shorter or sorts first.
-    FirstId = 5,
-    /// The other image has more pixels, but only the preferred one has the size that its camera recorded.
-    NotUpscaled = 6,
-    NotDamaged = 7,
-    /// The other image's file is missing.
-    NotMissing = 8,
-    /// The preferred image has metadata, or words in its file name, that the other image lacks.
-    MoreMetadata = 9,
-}
-impl KeepReason {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "KEEP_REASON_UNSPECIFIED",
-            Self::Decided => "KEEP_REASON_DECIDED",
-            Self::NotCropped => "KEEP_REASON_NOT_CROPPED",
-            Self::NotEdited => "KEEP_REASON_NOT_EDITED",
-            Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
-            Self::FirstId => "KEEP_REASON_FIRST_ID",
-            Self::NotUpscaled => "KEEP_REASON_NOT_UPSCALED",
-            Self::NotDamaged => "KEEP_REASON_NOT_DAMAGED",
-            Self::NotMissing => "KEEP_REASON_NOT_MISSING",
-            Self::MoreMetadata => "KEEP_REASON_MORE_METADATA",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "KEEP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
-            "KEEP_REASON_DECIDED" => Some(Self::Decided),
-            "KEEP_REASON_NOT_CROPPED" => Some(Self::NotCropped),
-            "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
-            "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
-            "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
-            "KEEP_REASON_NOT_UPSCALED" => Some(Self::NotUpscaled),
-            "KEEP_REASON_NOT_DAMAGED" => Some(Self::NotDamaged),
-            "KEEP_REASON_NOT_MISSING" => Some(Self::NotMissing),
-            "KEEP_REASON_MORE_METADATA" => Some(Self::MoreMetadata),
-            _ => None,
-        }
-    }
-}
-/// A user's decision about a duplicate.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum Decision {
-    /// No decision.
-    Unspecified = 0,
-    Kept = 1,
-    Hidden = 2,
-}
-impl Decision {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "DECISION_UNSPECIFIED",
-            Self::Kept => "DECISION_KEPT",
-            Self::Hidden => "DECISION_HIDDEN",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "DECISION_UNSPECIFIED" => Some(Self::Unspecified),
-            "DECISION_KEPT" => Some(Self::Kept),
-            "DECISION_HIDDEN" => Some(Self::Hidden),
+            "TEXT_MATCH_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "TEXT_MATCH_KIND_EXACT" => Some(Self::Exact),
+            "TEXT_MATCH_KIND_VARIANT" => Some(Self::Variant),
+            "TEXT_MATCH_KIND_PREFIX" => Some(Self::Prefix),
+            "TEXT_MATCH_KIND_TYPO" => Some(Self::Typo),
             _ => None,
         }
     }
 }
 /// Generated client implementations.
-pub mod duplicate_service_client {
+pub mod search_service_client {
     #![allow(
         unused_variables,
         dead_code,
@@ -13990,14 +14114,12 @@ pub mod duplicate_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
-    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
-    /// It never pairs the images of different namespaces: see Collection.namespaced.
+    /// Searches images by image, text or embedding.
     #[derive(Debug, Clone)]
-    pub struct DuplicateServiceClient<T> {
+    pub struct SearchServiceClient<T> {
         inner: tonic::client::Grpc<T>,
     }
-    impl DuplicateServiceClient<tonic::transport::Channel> {
+    impl SearchServiceClient<tonic::transport::Channel> {
         /// Attempt to create a new client by connecting to a given endpoint.
         pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
         where
@@ -14008,7 +14130,7 @@ pub mod duplicate_service_client {
             Ok(Self::new(conn))
         }
     }
-    impl<T> DuplicateServiceClient<T>
+    impl<T> SearchServiceClient<T>
     where
         T: tonic::client::GrpcService<tonic::body::Body>,
         T::Error: Into<StdError>,
@@ -14026,7 +14148,7 @@ pub mod duplicate_service_client {
         pub fn with_interceptor<F>(
             inner: T,
             interceptor: F,
-        ) -> DuplicateServiceClient<InterceptedService<T, F>>
+        ) -> SearchServiceClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
@@ -14040,7 +14162,7 @@ pub mod duplicate_service_client {
                 http::Request<tonic::body::Body>,
             >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
-            DuplicateServiceClient::new(InterceptedService::new(inner, interceptor))
+            SearchServiceClient::new(InterceptedService::new(inner, interceptor))
         }
         /// Compress requests with the given encoding.
         ///
@@ -14073,16 +14195,11 @@ pub mod duplicate_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
-        /// returned instead. A job only examines images that are new or changed since the previous job.
-        pub async fn find_duplicates(
+        /// Runs one query, and returns a page of hits.
+        pub async fn search(
             &mut self,
-            request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
-            tonic::Status,
-        > {
+            request: impl tonic::IntoRequest<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
@@ -14093,19 +14210,20 @@ pub mod duplicate_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/FindDuplicates",
+                "/omma.v1.SearchService/Search",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the groups that the latest job found, ordered by ID.
-        pub async fn list_duplicates(
+        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
+        pub async fn batch_search(
             &mut self,
-            request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
+            request: impl tonic::IntoRequest<super::BatchSearchRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Response<super::BatchSearchResponse>,
             tonic::Status,
         > {
             self.inner
@@ -14118,20 +14236,20 @@ pub mod duplicate_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/ListDuplicates",
+                "/omma.v1.SearchService/BatchSearch",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
+                .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
-        /// replaced.
-        pub async fn decide_duplicates(
+        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+        /// contributes a proportional share of the hits.
+        pub async fn recommend(
             &mut self,
-            request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
+            request: impl tonic::IntoRequest<super::RecommendRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
+            tonic::Response<super::RecommendResponse>,
             tonic::Status,
         > {
             self.inner
@@ -14144,21 +14262,18 @@ pub mod duplicate_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/DecideDuplicates",
+                "/omma.v1.SearchService/Recommend",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
-        pub async fn search_duplicates(
+        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
+        pub async fn embed(
             &mut self,
-            request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        > {
+            request: impl tonic::IntoRequest<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
@@ -14169,45 +14284,17 @@ pub mod duplicate_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/SearchDuplicates",
+                "/omma.v1.SearchService/Embed",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
-        /// and stores nothing.
-        pub async fn compare_collections(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/CompareCollections",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.DuplicateService", "CompareCollections"),
-                );
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
             self.inner.unary(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
-pub mod duplicate_service_server {
+pub mod search_service_server {
     #![allow(
         unused_variables,
         dead_code,
@@ -14217,66 +14304,48 @@ pub mod duplicate_service_server {
         clippy::double_must_use,
     )]
     use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
+    /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
     #[async_trait]
-    pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
-        /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
-        /// returned instead. A job only examines images that are new or changed since the previous job.
-        async fn find_duplicates(
+    pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
+        /// Runs one query, and returns a page of hits.
+        async fn search(
             &self,
-            request: tonic::Request<super::FindDuplicatesRequest>,
+            request: tonic::Request<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
+        /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
+        /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
+        async fn batch_search(
+            &self,
+            request: tonic::Request<super::BatchSearchRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
+            tonic::Response<super::BatchSearchResponse>,
             tonic::Status,
         >;
-        /// Lists the groups that the latest job found, ordered by ID.
-        async fn list_duplicates(
+        /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
+        /// contributes a proportional share of the hits.
+        async fn recommend(
             &self,
-            request: tonic::Request<super::ListDuplicatesRequest>,
+            request: tonic::Request<super::RecommendRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Response<super::RecommendResponse>,
             tonic::Status,
         >;
-        /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
-        /// replaced.
-        async fn decide_duplicates(
+        /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
+        async fn embed(
             &self,
-            request: tonic::Request<super::DecideDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
-        async fn search_duplicates(
-            &self,
-            request: tonic::Request<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
-        /// and stores nothing.
-        async fn compare_collections(
-            &self,
-            request: tonic::Request<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        >;
+            request: tonic::Request<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
     }
-    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
-    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
-    /// It never pairs the images of different namespaces: see Collection.namespaced.
+    /// Searches images by image, text or embedding.
     #[derive(Debug)]
-    pub struct DuplicateServiceServer<T> {
+    pub struct SearchServiceServer<T> {
         inner: Arc<T>,
         accept_compression_encodings: EnabledCompressionEncodings,
         send_compression_encodings: EnabledCompressionEncodings,
         max_decoding_message_size: Option<usize>,
         max_encoding_message_size: Option<usize>,
     }
-    impl<T> DuplicateServiceServer<T> {
+    impl<T> SearchServiceServer<T> {
         pub fn new(inner: T) -> Self {
             Self::from_arc(Arc::new(inner))
         }
@@ -14327,9 +14396,9 @@ pub mod duplicate_service_server {
             self
         }
     }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for DuplicateServiceServer<T>
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for SearchServiceServer<T>
     where
-        T: DuplicateService,
+        T: SearchService,
         B: Body + std::marker::Send + 'static,
         B::Error: Into<StdError> + std::marker::Send + 'static,
     {
@@ -14344,26 +14413,25 @@ pub mod duplicate_service_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/omma.v1.DuplicateService/FindDuplicates" => {
+                "/omma.v1.SearchService/Search" => {
                     #[allow(non_camel_case_types)]
-                    struct FindDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    struct SearchSvc<T: SearchService>(pub Arc<T>);
                     impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::FindDuplicatesRequest>
-                    for FindDuplicatesSvc<T> {
-                        type Response = super::FindDuplicatesResponse;
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::SearchRequest>
+                    for SearchSvc<T> {
+                        type Response = super::SearchResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::FindDuplicatesRequest>,
+                            request: tonic::Request<super::SearchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as DuplicateService>::find_duplicates(&inner, request)
-                                    .await
+                                <T as SearchService>::search(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -14374,7 +14442,7 @@ pub mod duplicate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = FindDuplicatesSvc(inner);
+                        let method = SearchSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14390,26 +14458,25 @@ pub mod duplicate_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.DuplicateService/ListDuplicates" => {
+                "/omma.v1.SearchService/BatchSearch" => {
                     #[allow(non_camel_case_types)]
-                    struct ListDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    struct BatchSearchSvc<T: SearchService>(pub Arc<T>);
                     impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::ListDuplicatesRequest>
-                    for ListDuplicatesSvc<T> {
-                        type Response = super::ListDuplicatesResponse;
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::BatchSearchRequest>
+                    for BatchSearchSvc<T> {
+                        type Response = super::BatchSearchResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ListDuplicatesRequest>,
+                            request: tonic::Request<super::BatchSearchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as DuplicateService>::list_duplicates(&inner, request)
-                                    .await
+                                <T as SearchService>::batch_search(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -14420,7 +14487,7 @@ pub mod duplicate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ListDuplicatesSvc(inner);
+                        let method = BatchSearchSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14436,26 +14503,25 @@ pub mod duplicate_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.DuplicateService/DecideDuplicates" => {
+                "/omma.v1.SearchService/Recommend" => {
                     #[allow(non_camel_case_types)]
-                    struct DecideDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
                     impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::DecideDuplicatesRequest>
-                    for DecideDuplicatesSvc<T> {
-                        type Response = super::DecideDuplicatesResponse;
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::RecommendRequest>
+                    for RecommendSvc<T> {
+                        type Response = super::RecommendResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::DecideDuplicatesRequest>,
+                            request: tonic::Request<super::RecommendRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as DuplicateService>::decide_duplicates(&inner, request)
-                                    .await
+                                <T as SearchService>::recommend(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -14466,7 +14532,7 @@ pub mod duplicate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = DecideDuplicatesSvc(inner);
+                        let method = RecommendSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14482,26 +14548,24 @@ pub mod duplicate_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.DuplicateService/SearchDuplicates" => {
+                "/omma.v1.SearchService/Embed" => {
                     #[allow(non_camel_case_types)]
-                    struct SearchDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
                     impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::SearchDuplicatesRequest>
-                    for SearchDuplicatesSvc<T> {
-                        type Response = super::SearchDuplicatesResponse;
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
+                        type Response = super::EmbedResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::SearchDuplicatesRequest>,
+                            request: tonic::Request<super::EmbedRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as DuplicateService>::search_duplicates(&inner, request)
-                                    .await
+                                <T as SearchService>::embed(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -14512,7 +14576,7 @@ pub mod duplicate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = SearchDuplicatesSvc(inner);
+                        let method = EmbedSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14528,25 +14592,803 @@ pub mod duplicate_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.DuplicateService/CompareCollections" => {
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for SearchServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.SearchService";
+    impl<T> tonic::server::NamedService for SearchServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// A stored query.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Subscription {
+    /// Follows the rules for collection names. Unique within its collection.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The query text, if the query is text.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// The ID of the query image, if the query is a stored image.
+    #[prost(string, tag = "3")]
+    pub image_id: ::prost::alloc::string::String,
+    /// The field that is searched. Empty if the subscription only has a filter.
+    #[prost(string, tag = "4")]
+    pub field: ::prost::alloc::string::String,
+    /// Images with this score or a higher one match.
+    #[prost(float, tag = "5")]
+    pub min_score: f32,
+    /// The filter, as it was sent. Absent: all images.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Events are kept for this long, and deleted soon after.
+    #[prost(message, optional, tag = "7")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// See CreateSubscriptionRequest.appearance_gap.
+    #[prost(message, optional, tag = "9")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for Subscription {
+    const NAME: &'static str = "Subscription";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Subscription".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Subscription".into()
+    }
+}
+/// An image that has matched a subscription. It may have been changed or deleted since.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Event {
+    #[prost(string, tag = "1")]
+    pub image_id: ::prost::alloc::string::String,
+    /// See Hit.score. It is 1 if the subscription only has a filter.
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    /// See Hit.box.
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// When the image was written, according to the server's clock.
+    #[prost(message, optional, tag = "4")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Resumes reading after this event.
+    #[prost(string, tag = "5")]
+    pub cursor: ::prost::alloc::string::String,
+    /// See Hit.relevance. Absent if the subscription only has a filter.
+    #[prost(float, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relevance: ::core::option::Option<f32>,
+    /// With include_attributes: the image's current attributes.
+    #[prost(btree_map = "string, message", tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// With include_attributes: the image has since been deleted or has expired.
+    #[prost(bool, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub image_deleted: bool,
+}
+impl ::prost::Name for Event {
+    const NAME: &'static str = "Event";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Event".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Event".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateSubscriptionRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See Subscription.name. A collection can have up to 1000 subscriptions, which may take 6 MiB including their
+    /// embeddings. The limit for the cluster is 12 MiB.
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    /// The query: set one of image, text, image_id and embedding, or none to match by filter only. See Query. Color words
+    /// in the text become a filter.
+    #[prost(bytes = "bytes", tag = "3")]
+    #[serde(with = "crate::json::Base64")]
+    pub image: ::prost::bytes::Bytes,
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub image_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "6")]
+    pub embedding: ::core::option::Option<Embedding>,
+    /// See Query.box.
+    #[prost(message, optional, tag = "7")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// The field to search. Its values must be computed during the write, not later by a job (see Field.background).
+    /// The default is the same as for a search.
+    #[prost(string, tag = "8")]
+    pub field: ::prost::alloc::string::String,
+    /// Up to 4 KiB.
+    #[prost(message, optional, tag = "9")]
+    pub filter: ::core::option::Option<Filter>,
+    /// See Query.min_score and Query.min_relevance. If neither is set, min_relevance is 0.5.
+    #[prost(float, optional, tag = "10")]
+    pub min_score: ::core::option::Option<f32>,
+    #[prost(float, optional, tag = "11")]
+    pub min_relevance: ::core::option::Option<f32>,
+    /// 1 second to 90 days. Default: 7 days.
+    #[prost(message, optional, tag = "12")]
+    #[serde(with = "crate::json::Seconds")]
+    pub retention: ::core::option::Option<::prost_types::Duration>,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "13")]
+    pub request_id: ::prost::alloc::string::String,
+    /// If set, readers get one event for each appearance in a video or camera stream, instead of one for each matching
+    /// frame. Two matching frames belong to the same appearance if they are consecutive, or at most this far apart in the
+    /// video. A frame is an image with the attributes `video` and `second`, and consecutive frames have consecutive values
+    /// of `page`. If the filter asks for a detector's label, an additional object with that label is a new appearance.
+    /// Other images are not affected. 0 seconds to 1 day.
+    #[prost(message, optional, tag = "14")]
+    #[serde(with = "crate::json::Seconds")]
+    pub appearance_gap: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for CreateSubscriptionRequest {
+    const NAME: &'static str = "CreateSubscriptionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CreateSubscriptionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CreateSubscriptionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateSubscriptionResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub subscription: ::core::option::Option<Subscription>,
+}
+impl ::prost::Name for CreateSubscriptionResponse {
+    const NAME: &'static str = "CreateSubscriptionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CreateSubscriptionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CreateSubscriptionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSubscriptionsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListSubscriptionsRequest {
+    const NAME: &'static str = "ListSubscriptionsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSubscriptionsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSubscriptionsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSubscriptionsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
+    /// Empty after the last page. A page holds up to 4 MiB, which is usually enough for all subscriptions.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListSubscriptionsResponse {
+    const NAME: &'static str = "ListSubscriptionsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSubscriptionsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSubscriptionsResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSubscriptionRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteSubscriptionRequest {
+    const NAME: &'static str = "DeleteSubscriptionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteSubscriptionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteSubscriptionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSubscriptionResponse {}
+impl ::prost::Name for DeleteSubscriptionResponse {
+    const NAME: &'static str = "DeleteSubscriptionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteSubscriptionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteSubscriptionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListEventsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The subscription's name.
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    /// A cursor from an earlier response or event of this subscription. Default: the oldest retained event.
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+    /// If there is no cursor, skips all existing events.
+    #[prost(bool, tag = "4")]
+    pub only_new: bool,
+    /// 1 to 1000; 0 means 100.
+    #[prost(int32, tag = "5")]
+    pub page_size: i32,
+    /// Long polling: how long to wait if there is no event yet. At most 20 seconds.
+    #[prost(message, optional, tag = "6")]
+    #[serde(with = "crate::json::Seconds")]
+    pub wait: ::core::option::Option<::prost_types::Duration>,
+    /// See Event.attributes.
+    #[prost(bool, tag = "7")]
+    pub include_attributes: bool,
+}
+impl ::prost::Name for ListEventsRequest {
+    const NAME: &'static str = "ListEventsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListEventsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListEventsResponse {
+    /// In approximate chronological order. The reader has caught up if this is empty and has_more is false.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    /// Resumes reading after these events.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Some events after the request's cursor have already expired.
+    #[prost(bool, tag = "3")]
+    pub missed: bool,
+    /// The page is empty only because time ran out while skipping the later frames of appearances. Request the next page.
+    #[prost(bool, tag = "4")]
+    pub has_more: bool,
+}
+impl ::prost::Name for ListEventsResponse {
+    const NAME: &'static str = "ListEventsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListEventsResponse".into()
+    }
+}
+/// See ListEventsRequest.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowEventsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub only_new: bool,
+    #[prost(bool, tag = "5")]
+    pub include_attributes: bool,
+}
+impl ::prost::Name for FollowEventsRequest {
+    const NAME: &'static str = "FollowEventsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FollowEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FollowEventsRequest".into()
+    }
+}
+/// See ListEventsResponse.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FollowEventsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub missed: bool,
+}
+impl ::prost::Name for FollowEventsResponse {
+    const NAME: &'static str = "FollowEventsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FollowEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FollowEventsResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod subscription_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
+    #[derive(Debug, Clone)]
+    pub struct SubscriptionServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl SubscriptionServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> SubscriptionServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> SubscriptionServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            SubscriptionServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+        pub async fn create_subscription(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/CreateSubscription",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "CreateSubscription"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the subscriptions of a collection, the oldest first.
+        pub async fn list_subscriptions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubscriptionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/ListSubscriptions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "ListSubscriptions"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a subscription and its events.
+        pub async fn delete_subscription(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/DeleteSubscription",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "DeleteSubscription"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
+        pub async fn list_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/ListEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "ListEvents"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
+        pub async fn follow_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FollowEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::FollowEventsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/FollowEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "FollowEvents"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod subscription_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
+    #[async_trait]
+    pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
+        /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
+        async fn create_subscription(
+            &self,
+            request: tonic::Request<super::CreateSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateSubscriptionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the subscriptions of a collection, the oldest first.
+        async fn list_subscriptions(
+            &self,
+            request: tonic::Request<super::ListSubscriptionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubscriptionsResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a subscription and its events.
+        async fn delete_subscription(
+            &self,
+            request: tonic::Request<super::DeleteSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSubscriptionResponse>,
+            tonic::Status,
+        >;
+        /// Returns the events after a cursor. The events of all acknowledged writes are visible.
+        async fn list_events(
+            &self,
+            request: tonic::Request<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the FollowEvents method.
+        type FollowEventsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::FollowEventsResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
+        /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
+        async fn follow_events(
+            &self,
+            request: tonic::Request<super::FollowEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::FollowEventsStream>,
+            tonic::Status,
+        >;
+    }
+    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
+    #[derive(Debug)]
+    pub struct SubscriptionServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> SubscriptionServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for SubscriptionServiceServer<T>
+    where
+        T: SubscriptionService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.SubscriptionService/CreateSubscription" => {
                     #[allow(non_camel_case_types)]
-                    struct CompareCollectionsSvc<T: DuplicateService>(pub Arc<T>);
+                    struct CreateSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
                     impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::CompareCollectionsRequest>
-                    for CompareCollectionsSvc<T> {
-                        type Response = super::CompareCollectionsResponse;
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::CreateSubscriptionRequest>
+                    for CreateSubscriptionSvc<T> {
+                        type Response = super::CreateSubscriptionResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::CompareCollectionsRequest>,
+                            request: tonic::Request<super::CreateSubscriptionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as DuplicateService>::compare_collections(
+                                <T as SubscriptionService>::create_subscription(
                                         &inner,
                                         request,
                                     )
@@ -14561,7 +15403,7 @@ pub mod duplicate_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = CompareCollectionsSvc(inner);
+                        let method = CreateSubscriptionSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14577,922 +15419,28 @@ pub mod duplicate_service_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for DuplicateServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
-    impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Everything that belongs to a collection, except for its images.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupMetadata {
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub collection: ::core::option::Option<Collection>,
-    /// The saved queries, ordered by creation time. Their events (the matches that they have found) are not backed up.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub subscriptions: ::prost::alloc::vec::Vec<BackupSubscription>,
-}
-impl ::prost::Name for BackupMetadata {
-    const NAME: &'static str = "BackupMetadata";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BackupMetadata".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BackupMetadata".into()
-    }
-}
-/// A subscription with the embedding of its query.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupSubscription {
-    /// Opaque.
-    #[prost(bytes = "vec", tag = "1")]
-    #[serde(with = "crate::json::Base64")]
-    pub definition: ::prost::alloc::vec::Vec<u8>,
-}
-impl ::prost::Name for BackupSubscription {
-    const NAME: &'static str = "BackupSubscription";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BackupSubscription".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BackupSubscription".into()
-    }
-}
-/// A complete stored image, or the tombstone of a deleted one.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupImage {
-    /// See Image.id.
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// See Image.content_digest.
-    #[prost(bytes = "vec", tag = "2")]
-    #[serde(with = "crate::json::Hex")]
-    pub content_digest: ::prost::alloc::vec::Vec<u8>,
-    /// See Image.create_time.
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Time")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The values of all fields, including the built-in ones.
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub values: ::prost::alloc::vec::Vec<BackupValue>,
-    /// See Image.external_version.
-    #[prost(uint64, optional, tag = "5")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub external_version: ::core::option::Option<u64>,
-    /// The image was deleted, and only id and external_version are set. Restoring a tombstone restarts its retention
-    /// period: see Collection.tombstone_retention.
-    ///
-    /// The tombstone of an absent image (see Image.absence) has content_digest and values instead, and external_version is
-    /// optional. Its create_time is when the image went missing, and is not set for an expired image.
-    #[prost(bool, tag = "6")]
-    pub is_tombstone: bool,
-}
-impl ::prost::Name for BackupImage {
-    const NAME: &'static str = "BackupImage";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BackupImage".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BackupImage".into()
-    }
-}
-/// The value of one field.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupValue {
-    /// See Field.name.
-    #[prost(string, tag = "1")]
-    pub field: ::prost::alloc::string::String,
-    /// An encoded EmbeddingsValue, AttributeValue or AttributesValue, or plain bytes, depending on the field's kind.
-    #[prost(bytes = "bytes", tag = "2")]
-    #[serde(with = "crate::json::Base64")]
-    pub value: ::prost::bytes::Bytes,
-}
-impl ::prost::Name for BackupValue {
-    const NAME: &'static str = "BackupValue";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BackupValue".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BackupValue".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BeginBackupRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The shard groups to back up. Default: all.
-    #[prost(uint32, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub group_ids: ::prost::alloc::vec::Vec<u32>,
-}
-impl ::prost::Name for BeginBackupRequest {
-    const NAME: &'static str = "BeginBackupRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BeginBackupRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BeginBackupRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BeginBackupResponse {
-    /// The snapshots contain exactly the fields listed here, even if the schema changes later.
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metadata: ::core::option::Option<BackupMetadata>,
-    /// The version of the cluster's routing map when the snapshots were taken.
-    #[prost(uint64, tag = "2")]
-    pub map_epoch: u64,
-    #[prost(message, repeated, tag = "3")]
-    pub group_backups: ::prost::alloc::vec::Vec<GroupBackup>,
-    /// See GetClusterStatusResponse.cluster_id. Collection UIDs and epochs are only unique within a cluster.
-    #[prost(string, tag = "4")]
-    pub cluster_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for BeginBackupResponse {
-    const NAME: &'static str = "BeginBackupResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BeginBackupResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BeginBackupResponse".into()
-    }
-}
-/// A snapshot of one shard group at one applied index.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GroupBackup {
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-    #[prost(uint64, tag = "2")]
-    pub applied_index: u64,
-    /// Excludes tombstones.
-    #[prost(uint64, tag = "3")]
-    pub image_count: u64,
-    /// Identifies the snapshot.
-    #[prost(string, tag = "4")]
-    pub backup_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for GroupBackup {
-    const NAME: &'static str = "GroupBackup";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GroupBackup".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GroupBackup".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReadBackupRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub backup_token: ::prost::alloc::string::String,
-    /// The next_page_token of the previous page. The latest page can be read again, but not earlier ones.
-    #[prost(string, tag = "3")]
-    pub page_token: ::prost::alloc::string::String,
-    /// Returns the digests and keys of the page's images instead of the images.
-    #[prost(bool, tag = "4")]
-    pub digests_only: bool,
-    /// Returns the images with these keys instead of a page, in the same order. If they do not fit into one response, only
-    /// the first ones are returned. At most 1,000. Cannot be combined with page_token or digests_only.
-    #[prost(uint64, repeated, tag = "5")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub keys: ::prost::alloc::vec::Vec<u64>,
-}
-impl ::prost::Name for ReadBackupRequest {
-    const NAME: &'static str = "ReadBackupRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ReadBackupRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ReadBackupRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReadBackupResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<BackupImage>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// With digests_only: for each image or tombstone, the first 16 bytes of the BLAKE3 hash of its encoded BackupImage.
-    #[prost(bytes = "vec", tag = "3")]
-    #[serde(with = "crate::json::Base64")]
-    pub digests: ::prost::alloc::vec::Vec<u8>,
-    /// With digests_only: the first image's key, and then the difference between each key and the previous one. A key
-    /// identifies an image within this snapshot.
-    #[prost(uint64, repeated, tag = "4")]
-    pub key_deltas: ::prost::alloc::vec::Vec<u64>,
-    /// The number of tombstones among the images or digests.
-    #[prost(uint32, tag = "5")]
-    pub tombstone_count: u32,
-}
-impl ::prost::Name for ReadBackupResponse {
-    const NAME: &'static str = "ReadBackupResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ReadBackupResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ReadBackupResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RestoreCollectionRequest {
-    /// The name of the restored collection.
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The metadata from BeginBackup. Fields that are computed with a weight matrix must include that matrix (see
-    /// GetFieldWeights). All models that the fields use must be loaded in the cluster.
-    #[prost(message, optional, tag = "2")]
-    pub metadata: ::core::option::Option<BackupMetadata>,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Any text of up to 128 bytes that identifies the backup. If set, the collection must be new or empty, and is marked
-    /// as being restored until FinishRestore: see Collection.restore. Has no effect if it already has this mark.
-    #[prost(string, tag = "4")]
-    pub backup_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RestoreCollectionRequest {
-    const NAME: &'static str = "RestoreCollectionRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RestoreCollectionRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RestoreCollectionRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RestoreCollectionResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub collection: ::core::option::Option<Collection>,
-}
-impl ::prost::Name for RestoreCollectionResponse {
-    const NAME: &'static str = "RestoreCollectionResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RestoreCollectionResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RestoreCollectionResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RestoreImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 256 images with distinct IDs.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub images: ::prost::alloc::vec::Vec<BackupImage>,
-    /// See UpsertImagesRequest.request_id.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-    /// See IngestImagesRequest.collection_uid.
-    #[prost(uint64, tag = "4")]
-    pub collection_uid: u64,
-    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING unless that restore is unfinished. If empty, the
-    /// collection must have no unfinished restore, and IDs that have a tombstone are skipped, too.
-    #[prost(string, tag = "5")]
-    pub backup_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for RestoreImagesRequest {
-    const NAME: &'static str = "RestoreImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RestoreImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RestoreImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RestoreImagesResponse {
-    /// Excludes tombstones, and images that were skipped because their IDs are in use.
-    #[prost(uint32, tag = "1")]
-    pub restored_count: u32,
-}
-impl ::prost::Name for RestoreImagesResponse {
-    const NAME: &'static str = "RestoreImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RestoreImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RestoreImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FinishRestoreRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// See RestoreCollectionRequest.backup_id. Fails with NOT_RESTORING if the latest restore used another backup.
-    #[prost(string, tag = "2")]
-    pub backup_id: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-    /// See IngestImagesRequest.collection_uid.
-    #[prost(uint64, tag = "4")]
-    pub collection_uid: u64,
-}
-impl ::prost::Name for FinishRestoreRequest {
-    const NAME: &'static str = "FinishRestoreRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FinishRestoreRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FinishRestoreRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FinishRestoreResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub collection: ::core::option::Option<Collection>,
-}
-impl ::prost::Name for FinishRestoreResponse {
-    const NAME: &'static str = "FinishRestoreResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FinishRestoreResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FinishRestoreResponse".into()
-    }
-}
-/// Generated client implementations.
-pub mod backup_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
-    #[derive(Debug, Clone)]
-    pub struct BackupServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl BackupServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> BackupServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> BackupServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            BackupServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
-        pub async fn begin_backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BeginBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.BackupService/BeginBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "BeginBackup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
-        ///
-        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
-        pub async fn read_backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReadBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.BackupService/ReadBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "ReadBackup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
-        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
-        /// computed for existing images when the backup was taken. This restarts the computation.
-        pub async fn restore_collection(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.BackupService/RestoreCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
-        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
-        pub async fn restore_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.BackupService/RestoreImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
-        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
-        pub async fn finish_restore(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FinishRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishRestoreResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.BackupService/FinishRestore",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "FinishRestore"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod backup_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with BackupServiceServer.
-    #[async_trait]
-    pub trait BackupService: std::marker::Send + std::marker::Sync + 'static {
-        /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
-        async fn begin_backup(
-            &self,
-            request: tonic::Request<super::BeginBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginBackupResponse>,
-            tonic::Status,
-        >;
-        /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
-        /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
-        ///
-        /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
-        async fn read_backup(
-            &self,
-            request: tonic::Request<super::ReadBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadBackupResponse>,
-            tonic::Status,
-        >;
-        /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
-        /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
-        /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
-        /// computed for existing images when the backup was taken. This restarts the computation.
-        async fn restore_collection(
-            &self,
-            request: tonic::Request<super::RestoreCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreCollectionResponse>,
-            tonic::Status,
-        >;
-        /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
-        /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
-        async fn restore_images(
-            &self,
-            request: tonic::Request<super::RestoreImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreImagesResponse>,
-            tonic::Status,
-        >;
-        /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
-        /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
-        async fn finish_restore(
-            &self,
-            request: tonic::Request<super::FinishRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishRestoreResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
-    #[derive(Debug)]
-    pub struct BackupServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> BackupServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for BackupServiceServer<T>
-    where
-        T: BackupService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.BackupService/BeginBackup" => {
+                "/omma.v1.SubscriptionService/ListSubscriptions" => {
                     #[allow(non_camel_case_types)]
-                    struct BeginBackupSvc<T: BackupService>(pub Arc<T>);
+                    struct ListSubscriptionsSvc<T: SubscriptionService>(pub Arc<T>);
                     impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::BeginBackupRequest>
-                    for BeginBackupSvc<T> {
-                        type Response = super::BeginBackupResponse;
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::ListSubscriptionsRequest>
+                    for ListSubscriptionsSvc<T> {
+                        type Response = super::ListSubscriptionsResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::BeginBackupRequest>,
+                            request: tonic::Request<super::ListSubscriptionsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as BackupService>::begin_backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BeginBackupSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.BackupService/ReadBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadBackupSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::ReadBackupRequest>
-                    for ReadBackupSvc<T> {
-                        type Response = super::ReadBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::read_backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadBackupSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.BackupService/RestoreCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct RestoreCollectionSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::RestoreCollectionRequest>
-                    for RestoreCollectionSvc<T> {
-                        type Response = super::RestoreCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RestoreCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::restore_collection(&inner, request)
+                                <T as SubscriptionService>::list_subscriptions(
+                                        &inner,
+                                        request,
+                                    )
                                     .await
                             };
                             Box::pin(fut)
@@ -15504,7 +15452,7 @@ pub mod backup_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = RestoreCollectionSvc(inner);
+                        let method = ListSubscriptionsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15520,25 +15468,29 @@ pub mod backup_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.BackupService/RestoreImages" => {
+                "/omma.v1.SubscriptionService/DeleteSubscription" => {
                     #[allow(non_camel_case_types)]
-                    struct RestoreImagesSvc<T: BackupService>(pub Arc<T>);
+                    struct DeleteSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
                     impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::RestoreImagesRequest>
-                    for RestoreImagesSvc<T> {
-                        type Response = super::RestoreImagesResponse;
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::DeleteSubscriptionRequest>
+                    for DeleteSubscriptionSvc<T> {
+                        type Response = super::DeleteSubscriptionResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::RestoreImagesRequest>,
+                            request: tonic::Request<super::DeleteSubscriptionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as BackupService>::restore_images(&inner, request).await
+                                <T as SubscriptionService>::delete_subscription(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -15549,7 +15501,7 @@ pub mod backup_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = RestoreImagesSvc(inner);
+                        let method = DeleteSubscriptionSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15565,25 +15517,26 @@ pub mod backup_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.v1.BackupService/FinishRestore" => {
+                "/omma.v1.SubscriptionService/ListEvents" => {
                     #[allow(non_camel_case_types)]
-                    struct FinishRestoreSvc<T: BackupService>(pub Arc<T>);
+                    struct ListEventsSvc<T: SubscriptionService>(pub Arc<T>);
                     impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::FinishRestoreRequest>
-                    for FinishRestoreSvc<T> {
-                        type Response = super::FinishRestoreResponse;
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::ListEventsRequest>
+                    for ListEventsSvc<T> {
+                        type Response = super::ListEventsResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::FinishRestoreRequest>,
+                            request: tonic::Request<super::ListEventsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as BackupService>::finish_restore(&inner, request).await
+                                <T as SubscriptionService>::list_events(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -15594,7 +15547,7 @@ pub mod backup_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = FinishRestoreSvc(inner);
+                        let method = ListEventsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -15606,6 +15559,53 @@ pub mod backup_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SubscriptionService/FollowEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct FollowEventsSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::ServerStreamingService<super::FollowEventsRequest>
+                    for FollowEventsSvc<T> {
+                        type Response = super::FollowEventsResponse;
+                        type ResponseStream = T::FollowEventsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FollowEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::follow_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -15632,7 +15632,7 @@ pub mod backup_service_server {
             }
         }
     }
-    impl<T> Clone for BackupServiceServer<T> {
+    impl<T> Clone for SubscriptionServiceServer<T> {
         fn clone(&self) -> Self {
             let inner = self.inner.clone();
             Self {
@@ -15645,8 +15645,8 @@ pub mod backup_service_server {
         }
     }
     /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.BackupService";
-    impl<T> tonic::server::NamedService for BackupServiceServer<T> {
+    pub const SERVICE_NAME: &str = "omma.v1.SubscriptionService";
+    impl<T> tonic::server::NamedService for SubscriptionServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

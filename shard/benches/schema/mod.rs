@@ -1,10 +1,11 @@
 //! The schema of a collection with one added field, for benches and examples.
 
+use omma_cluster::schema::built_in::LAST_RESERVED_ID;
+use omma_cluster::schema::stored;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::LAST_RESERVED_ID;
-use omma_common::schema::{source, stored};
-use omma_proto::internal::v1::{GroupRequestHeader, StoredSchema};
+use omma_common::source;
 use omma_proto::v1::{Field, FieldKind, VectorSpace};
+use omma_proto_internal::v1::{GroupRequestHeader, StoredSchema};
 
 /// The ID of the vector field, whose embeddings the client supplies.
 pub(crate) const FIELD: FieldId = LAST_RESERVED_ID + 1;

@@ -29,7 +29,7 @@ fn image(width: u32, height: u32) -> Bytes {
 }
 
 fn encode(c: &mut Criterion) {
-    let library = omma_common::fetch::onnxruntime().expect("the inference library");
+    let library = omma_fetch::onnxruntime().expect("the inference library");
     let config = EncoderConfig {
         device: Device::Cpu,
         runtime_library: Some(library),

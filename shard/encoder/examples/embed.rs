@@ -27,7 +27,7 @@ const USAGE: &str = "usage: embed OUT.npy [--model MODEL] [--texts FILE | --list
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let out = PathBuf::from(arguments.next().ok_or(USAGE)?);
-    let library = omma_common::fetch::onnxruntime()?;
+    let library = omma_fetch::onnxruntime()?;
     let mut config = EncoderConfig {
         device: Device::Cpu,
         runtime_library: Some(library),

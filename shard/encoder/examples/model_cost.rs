@@ -23,7 +23,7 @@ async fn main() -> Result<()> {
         <[String; 3]>::try_from(arguments).map_err(|_| "usage: model_cost FOLDER PRECISION")?;
     let queries: Value = serde_json::from_reader(std::io::stdin())?;
     let model = ModelSource::Directory(folder.into());
-    let runtime_library = Some(omma_common::fetch::onnxruntime()?);
+    let runtime_library = Some(omma_fetch::onnxruntime()?);
     let precision = Some(precision.parse()?);
     let config = EncoderConfig {
         model,

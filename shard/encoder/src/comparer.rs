@@ -14,9 +14,9 @@ use bytes::Bytes;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Failure, Sandbox, Task};
+use omma_server::log_limit::{LogLimit, LogPermit};
 use tokio::sync::oneshot;
 
 use crate::error::{deadline_exceeded, spawn_error};

@@ -1,6 +1,6 @@
 //! Metrics of the encoder.
 
-omma_common::metrics! {
+omma_server::metrics! {
     /// Images by outcome.
     IMAGES: Counters = Counters::with_label(
         "omma_encoder_images_total",

@@ -26,7 +26,7 @@ pub(super) fn encoder() -> &'static Encoder {
 }
 
 pub(super) fn config() -> EncoderConfig {
-    let library = omma_common::fetch::onnxruntime().unwrap();
+    let library = omma_fetch::onnxruntime().unwrap();
     EncoderConfig {
         runtime_library: Some(library),
         ..EncoderConfig::default()

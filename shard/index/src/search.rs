@@ -14,7 +14,7 @@ mod rescorer;
 
 use std::cell::OnceCell;
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 
 use self::margins::Margins;
 use self::options::SearchOptions;

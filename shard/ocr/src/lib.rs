@@ -37,15 +37,15 @@ mod geometry;
 mod preprocess;
 mod recognize;
 
+use omma_cluster::schema::values::RecognizedText;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{FairSemaphore, Permits};
 use omma_common::limits::MAX_TEXT_LINES;
 use omma_common::models::ocr_space;
-use omma_common::schema::values::RecognizedText;
 use omma_encoder::{Graph, GraphLoader, RgbImage};
 use omma_proto::v1::{TextLine, VectorSpace};
+use omma_server::fair::{FairSemaphore, Permits};
 use parking_lot::Mutex;
 
 pub use self::files::{DEFAULT_MODEL_SOURCES, DownloadSource, ModelFiles};

@@ -11,10 +11,10 @@ pub(crate) mod write_cost;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use omma_cluster::tenant;
 use omma_common::error::ApiError;
 use omma_common::ids::NodeId;
-use omma_common::tenant;
-use omma_proto::internal::v1::{CollectionEntry, QuotaViolation};
+use omma_proto_internal::v1::{CollectionEntry, QuotaViolation};
 use parking_lot::Mutex;
 
 use crate::metadata::MetadataStateMachine;

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::QuotaViolation;
-use omma_proto::internal::v1::quota_violation::Limit;
+use omma_proto_internal::v1::QuotaViolation;
+use omma_proto_internal::v1::quota_violation::Limit;
 
 use super::QuotaViolations;
 

@@ -4,8 +4,8 @@
 //! tenant's in-flight commands is therefore limited to [`BUDGET`] in each group. Further commands wait before they
 //! enter the Raft log. One unit of cost is a KiB of data or one key in the store.
 
-use omma_proto::internal::v1::UpsertRecord;
-use omma_proto::internal::v1::image_command::Command;
+use omma_proto_internal::v1::UpsertRecord;
+use omma_proto_internal::v1::image_command::Command;
 
 /// The total cost that a tenant may have in flight in one group. It allows a few batches of embeddings, so that one
 /// batch can be written to the log while another is applied. A command that exceeds the budget runs alone.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{MetadataCommand, MetadataOutcome, Quotas};
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{MetadataCommand, MetadataOutcome, Quotas};
 use prost::Message;
 
 use super::Admission;

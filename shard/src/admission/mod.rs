@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::Permits;
 use omma_common::telemetry;
+use omma_server::fair::Permits;
 use tracing::Instrument;
 
 use self::peer_pressure::PeerPressure;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::GetDigestsResponse;
+use omma_proto_internal::v1::GetDigestsResponse;
 use parking_lot::Mutex;
 
 /// How long a report of low memory stays valid. Reports expire so that a stopped peer cannot block writes.

@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use omma_cluster::generation::GENERATION_HEADER;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::GENERATION_HEADER;
-use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_common::serve::ConnectInfo;
-use omma_common::tls::PeerRole::{self, Coordinator, Encoder, Shard};
+use omma_server::log_limit::{LogLimit, LogPermit};
+use omma_server::serve::ConnectInfo;
+use omma_server::tls::PeerRole::{self, Coordinator, Encoder, Shard};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
@@ -186,7 +186,7 @@ mod tests {
     /// Returns every RPC that is served on this port, as `(service, method)`.
     fn served_methods() -> Vec<(String, String)> {
         let sets = [
-            omma_proto::DESCRIPTORS,
+            omma_proto_internal::DESCRIPTORS,
             tonic_health::pb::FILE_DESCRIPTOR_SET,
             tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
         ];
@@ -194,7 +194,7 @@ mod tests {
             .iter()
             .flat_map(|set| FileDescriptorSet::decode(*set).unwrap().file);
         let mut methods = Vec::new();
-        for file in files.filter(|file| file.package() != "omma.v1") {
+        for file in files {
             for service in &file.service {
                 let name = format!("{}.{}", file.package(), service.name());
                 methods.extend(

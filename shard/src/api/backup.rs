@@ -2,7 +2,7 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupRequest,
     ReadGroupBackupResponse,
 };

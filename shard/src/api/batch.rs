@@ -3,8 +3,8 @@
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::v1::{DuplicatesOfImage, NewImage};
+use omma_proto_internal::v1::UpsertRecord;
 use tonic::Code;
 
 use super::duplicates::find_duplicates;

@@ -1,10 +1,10 @@
 //! Handles deletions by ID.
 
+use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
-use omma_common::schema::stored;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteImagesRequest, DeleteImagesResponse, DeleteRecords};
 use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteImagesRequest, DeleteImagesResponse, DeleteRecords};
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::GroupError;

@@ -7,15 +7,15 @@
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use bytes::Bytes;
+use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::values::{self, Values};
 use omma_common::deadline::Deadline;
-use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::values::{self, Values};
 use omma_encoder::Flow;
-use omma_proto::internal::v1::{
+use omma_proto::v1::DuplicatesOfImage;
+use omma_proto_internal::v1::{
     ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse, LocateImageRequest,
     LocateImageResponse, MatchImagesRequest, MatchImagesResponse, UpsertRecord,
 };
-use omma_proto::v1::DuplicatesOfImage;
 
 use super::read::barrier_for_consistency;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};

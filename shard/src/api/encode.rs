@@ -3,8 +3,8 @@
 use omma_common::deadline::Deadline;
 use omma_common::vector;
 use omma_encoder::TextEmbedding;
-use omma_proto::internal::v1::encode_text_response::Encoding;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::encode_text_response::Encoding;
+use omma_proto_internal::v1::{
     EncodeImageRequest, EncodeImageResponse, EncodeTextRequest, EncodeTextResponse, OnlyColors,
 };
 

@@ -2,8 +2,8 @@
 //! an event.
 
 use omma_common::deadline::Deadline;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
     PollEventsResponse, UpsertRecords,
 };

@@ -1,7 +1,7 @@
 //! Computes one shard group's share of the BM25 statistics. The coordinator adds up the shares of all groups.
 
-use omma_common::slot::SlotSet;
-use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics};
+use omma_cluster::slot::SlotSet;
+use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics};
 
 use super::read::GroupRead;
 use super::shard_api::ApiResult;

@@ -5,13 +5,13 @@
 //! shard group. List and count requests name the slots to read. Their responses include `missing_counts`: for each
 //! field, the number of images that have no value for it yet.
 
+use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
-use omma_common::schema::stored;
-use omma_proto::internal::v1::{
+use omma_proto::v1::Filter;
+use omma_proto_internal::v1::{
     CountGroupRequest, CountGroupResponse, GetImagesRequest, GetImagesResponse, ListGroupRequest, ListGroupResponse,
 };
-use omma_proto::v1::Filter;
 
 use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};

@@ -3,9 +3,9 @@
 //! The coordinator masks the attributes that reveal other namespaces' images, but only those of the fields in the
 //! request's header. A replica can have more: a field that was just added, or one that it has not dropped yet.
 
+use omma_cluster::schema::Schema;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::Schema;
-use omma_proto::internal::v1::{GroupRequestHeader, StoredSchema};
+use omma_proto_internal::v1::{GroupRequestHeader, StoredSchema};
 
 use super::shard_api::ApiResult;
 use crate::images::{ImageState, schema_of};
@@ -44,7 +44,7 @@ fn check_schema(schema: &StoredSchema, header: &GroupRequestHeader) -> ApiResult
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::stored;
+    use omma_cluster::schema::stored;
     use omma_proto::v1::Field;
 
     use super::*;

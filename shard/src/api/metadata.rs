@@ -6,18 +6,18 @@
 
 use std::collections::HashSet;
 
+use omma_cluster::generation::GENERATION_HEADER;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::GENERATION_HEADER;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::metadata_service_server::MetadataService;
-use omma_proto::internal::v1::{
+use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::metadata_service_server::MetadataService;
+use omma_proto_internal::v1::{
     self as proto, DiscoverRequest, DiscoverResponse, GetMetadataRequest, GetMetadataResponse, JoinRequest,
     JoinResponse, Metadata, MetadataCommand, MetadataRejection, ProposeMetadataRequest, ProposeMetadataResponse,
     PutNode,
 };
-use omma_proto::v1::NodeState;
 use tonic::{Request, Response};
 
 use super::errors::{self, cluster_forming};
@@ -249,8 +249,8 @@ fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{RaiseFeatureLevel, SetMovesPaused};
     use omma_proto::v1::VectorSpace;
+    use omma_proto_internal::v1::{RaiseFeatureLevel, SetMovesPaused};
 
     use super::*;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::filter::{any_of, exists};
 use omma_common::ids::FieldId;
-use omma_common::schema::{FieldView, Schema};
 use omma_proto::v1::Filter;
 
 use super::read::GroupRead;

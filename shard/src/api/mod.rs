@@ -31,18 +31,15 @@ mod write_result;
 use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
-use omma_common::fair::QuotaGuard;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::rpc::{RpcLayer, TracePolicy};
-use omma_common::serve::{Security, hold_until_sent, listen};
 use omma_common::shutdown::Shutdown;
-use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
-use omma_proto::internal::v1::offload_service_server::OffloadServiceServer;
-use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
-use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
-use omma_proto::internal::v1::recovery_service_server::RecoveryServiceServer;
-use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::metadata_service_server::MetadataServiceServer;
+use omma_proto_internal::v1::offload_service_server::OffloadServiceServer;
+use omma_proto_internal::v1::placement_service_server::PlacementServiceServer;
+use omma_proto_internal::v1::raft_service_server::RaftServiceServer;
+use omma_proto_internal::v1::recovery_service_server::RecoveryServiceServer;
+use omma_proto_internal::v1::shard_service_server::{ShardService, ShardServiceServer};
+use omma_proto_internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
     ChangeDuplicatesRequest, ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest,
     DeleteImagesResponse, DropCollectionRequest, DropCollectionResponse, EncodeImageRequest, EncodeImageResponse,
@@ -56,6 +53,9 @@ use omma_proto::internal::v1::{
     SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse, UpsertImagesRequest,
     UpsertImagesResponse,
 };
+use omma_server::fair::QuotaGuard;
+use omma_server::rpc::{RpcLayer, TracePolicy};
+use omma_server::serve::{Security, hold_until_sent, listen};
 use tokio::net::TcpListener;
 use tonic::Request;
 use tonic::body::Body;
@@ -92,6 +92,7 @@ pub(crate) async fn open_routes(node: &Arc<Node>, shutdown: Shutdown) -> Result<
     health.set_serving::<ShardServiceServer<ShardApi>>().await;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(omma_proto_internal::DESCRIPTORS)
         .build_v1()?;
 
     macro_rules! with_message_limits {

@@ -4,10 +4,11 @@
 //! Some fields of an image are computed by multiplying its embedding with a matrix. That matrix is the field's
 //! *weights*, and is stored like a model file.
 
+use omma_cluster::model_files;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::{model_files, vector};
-use omma_proto::internal::v1::{
+use omma_common::vector;
+use omma_proto_internal::v1::{
     PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, ReadModelFileRequest,
     ReadModelFileResponse, ReadWeightsRequest, ReadWeightsResponse, StoreModelFileRequest, StoreModelFileResponse,
 };

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::{BoxStream, poll_fn};
 use omma_common::error::{ApiError, Reason};
-use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::PeerRole;
-use omma_proto::internal::v1::offload_service_server::OffloadService;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::offload_service_server::OffloadService;
+use omma_proto_internal::v1::{
     self as internal, GetEncoderConfigRequest, GetEncoderConfigResponse, RunTasksRequest, RunTasksResponse,
 };
+use omma_server::serve::ConnectInfo;
+use omma_server::tls::PeerRole;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::{Request, Status, Streaming};

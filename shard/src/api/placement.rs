@@ -8,10 +8,10 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::placement_service_server::PlacementService;
-use omma_proto::internal::v1::*;
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::placement_service_server::PlacementService;
+use omma_proto_internal::v1::*;
 use tonic::{Request, Response};
 
 use super::{ApiResult, RpcResult, errors};

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{Permits, QuotaGuard};
 use omma_common::filter::begins_with;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::telemetry;
-use omma_proto::internal::v1::GroupRequestHeader;
 use omma_proto::v1::{Consistency, Filter};
+use omma_proto_internal::v1::GroupRequestHeader;
+use omma_server::fair::{Permits, QuotaGuard};
 use prost::Message;
 use tracing::Instrument;
 

@@ -2,9 +2,9 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::recovery_service_server::RecoveryService;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::recovery_service_server::RecoveryService;
+use omma_proto_internal::v1::{
     ForceQuorumRequest, ForceQuorumResponse, InspectNodeRequest, InspectNodeResponse, RaiseFenceRequest,
     RaiseFenceResponse, ResetGroupSlotsRequest, ResetGroupSlotsResponse, RunRecoveryRequest, RunRecoveryResponse,
 };

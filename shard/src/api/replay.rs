@@ -9,13 +9,13 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::schema::image::replay_record;
 use omma_common::deadline::Deadline;
-use omma_common::schema::image::replay_record;
-use omma_proto::internal::v1::{
+use omma_proto::v1::WriteResult;
+use omma_proto_internal::v1::{
     GroupRequestHeader, ImageRejection, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest,
     UpsertImagesResponse, UpsertRecord,
 };
-use omma_proto::v1::WriteResult;
 use tonic::Code;
 
 use super::shard_api::{ApiResult, ShardApi};

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use omma_common::backup::{check_not_restoring, not_restoring_error, unfinished_restore};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{Collection, WriteEffect};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     GroupRequestHeader, ImportRecordsRequest, ImportRecordsResponse, KeptEntries, Metadata, UpsertMode, UpsertRecord,
     UpsertRecords,
 };
-use omma_proto::v1::{Collection, WriteEffect};
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::state_machine::StateError;

@@ -6,14 +6,14 @@
 
 use std::time::Instant;
 
+use omma_cluster::schema::Schema;
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::schema::Schema;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_common::{telemetry, vector};
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::{
     GroupHit, GroupHits, GroupQuery, Retriever, SearchGroupRequest, SearchGroupResponse, SlotRange,
 };
 

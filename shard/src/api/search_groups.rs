@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     GroupQuery, GroupRequestHeader, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
     SearchGroupsResponse, SlotRange,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::GroupRequestHeader;
+use omma_proto_internal::v1::GroupRequestHeader;
 use tonic::{Response, Status};
 
 use super::errors::{self, cluster_forming};

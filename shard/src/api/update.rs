@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::file_attributes::apply_gps_setting;
-use omma_proto::internal::v1::{UpsertImagesRequest, UpsertImagesResponse, UpsertRecord, UpsertRecords};
 use omma_proto::v1::AttributeUpdate;
+use omma_proto_internal::v1::{UpsertImagesRequest, UpsertImagesResponse, UpsertRecord, UpsertRecords};
 use prost::Message;
 
 use super::shard_api::{ApiResult, ShardApi};

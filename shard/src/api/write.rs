@@ -6,12 +6,12 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::Flow;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::new_image::Data;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     DropCollectionRequest, DropCollectionResponse, DropRecords, ImageOutcome, ImageRejection, UpsertImagesRequest,
     UpsertImagesResponse, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::new_image::Data;
 
 use super::batch::PreparedImages;
 use super::shard_api::{ApiResult, ShardApi};

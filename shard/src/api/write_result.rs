@@ -1,9 +1,9 @@
 //! Builds the result that the client receives for each record of an upsert.
 
+use omma_cluster::schema::Schema;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::Schema;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, RecordProblem, UpsertRecord};
 use omma_proto::v1::{WriteEffect, WriteResult};
+use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, RecordProblem, UpsertRecord};
 
 /// Builds the result for one record. `outcome` is what the state machine returned for the whole command. `effect` is
 /// the record's [`WriteEffect`], such as "created", and is `Unspecified` if the record was rejected.

@@ -8,8 +8,8 @@
 use std::time::{Duration, SystemTime};
 
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     DropCollectionRequest, GroupRequestHeader, Metadata, PurgeExpiredCollections, RemoveCollection,
 };
 use tonic::Status;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::GetDigestsRequest;
+use omma_proto_internal::v1::GetDigestsRequest;
 use parking_lot::Mutex;
 
 use crate::admission::Admission;

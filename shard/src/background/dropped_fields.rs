@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use omma_cluster::schema::{self, Schema};
 use omma_common::ids::FieldId;
-use omma_common::schema::{self, Schema};
 
 use crate::images::schema_of;
 use crate::metadata::MetadataStateMachine;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::Metadata;
-use omma_proto::internal::v1::image_command::Command;
+use omma_proto_internal::v1::Metadata;
+use omma_proto_internal::v1::image_command::Command;
 
 use crate::metadata::MetadataStateMachine;
 use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};

@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime};
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use omma_cluster::slot::SlotSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::slot::SlotSet;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, Metadata};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, Metadata};
 use prost_types::Timestamp;
 use tokio::sync::Semaphore;
 
@@ -146,8 +146,8 @@ async fn delete_in_group(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::CollectionEntry;
     use omma_proto::v1::Collection;
+    use omma_proto_internal::v1::CollectionEntry;
 
     use super::*;
 

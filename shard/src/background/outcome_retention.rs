@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::ForgetOutcomes;
-use omma_proto::internal::v1::image_command::Command;
+use omma_proto_internal::v1::ForgetOutcomes;
+use omma_proto_internal::v1::image_command::Command;
 
 use crate::group::Role;
 use crate::replicas::propose::NO_COLLECTION;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use omma_common::tenant;
-use omma_proto::internal::v1::Metadata;
+use omma_cluster::tenant;
+use omma_proto_internal::v1::Metadata;
 
 use crate::accounts::TenantAccounts;
 use crate::accounts::storage::ResourceUsage;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_TOMBSTONE_RETENTION, MISSING_IMAGE_RETENTION};
-use omma_proto::internal::v1::ExpireTombstones;
-use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Collection;
+use omma_proto_internal::v1::ExpireTombstones;
+use omma_proto_internal::v1::image_command::Command;
 
 use crate::group::state_machine::StateError;
 use crate::metadata::MetadataStateMachine;

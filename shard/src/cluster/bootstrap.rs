@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use omma_cluster::generation::append_generation;
 use omma_common::error::{Reason, error_metadata, reason_of};
-use omma_common::generation::append_generation;
 use omma_common::ids::NodeId;
 use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
 use tonic::Status;
 
 use super::fence::fence_to_join;

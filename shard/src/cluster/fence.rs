@@ -1,7 +1,7 @@
 //! Keeps the nodes that a recovery has declared lost apart from the recovered cluster.
 //!
 //! Lost nodes may return and form a quorum of their own. They cannot affect the recovered cluster, because their
-//! requests carry an earlier [generation](omma_common::generation). In addition, each node polls its peers, and stops
+//! requests carry an earlier [generation](omma_cluster::generation). In addition, each node polls its peers, and stops
 //! permanently once it learns that the cluster has moved on without it.
 //!
 //! If the lost nodes are recovered too, the cluster's history forks, and a later generation proves nothing. The cluster
@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use omma_cluster::generation::{Generation, descends_from, generation_of};
 use omma_common::error::{ApiError, Reason};
-use omma_common::generation::{Generation, descends_from, generation_of};
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::{DiscoverRequest, DiscoverResponse, Fence, Metadata};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{DiscoverRequest, DiscoverResponse, Fence, Metadata};
 use parking_lot::Mutex;
 
 use super::{Cluster, peers};
@@ -329,7 +329,7 @@ mod tests {
         }
 
         std::fs::remove_file(&path).unwrap();
-        let node = |node_id, state: NodeState| omma_proto::internal::v1::Node {
+        let node = |node_id, state: NodeState| omma_proto_internal::v1::Node {
             node_id,
             state: state.into(),
             ..Default::default()

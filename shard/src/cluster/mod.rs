@@ -18,11 +18,11 @@ pub(crate) mod slot_moves;
 use std::sync::Arc;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::tls::Dialer;
 use omma_encoder::Encoder;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as internal, DigestAtIndex, DiscoverResponse, GroupRequestHeader};
 use omma_proto::v1::{EncoderStatus, VectorSpace};
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{self as internal, DigestAtIndex, DiscoverResponse, GroupRequestHeader};
+use omma_server::rpc::PeerDialer;
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::transport::Channel;
@@ -48,7 +48,7 @@ pub(crate) struct Cluster {
     /// The local encoder, whose default model must match the cluster's.
     pub(crate) encoder: Encoder,
     pub(crate) addresses: AddressBook,
-    pub(crate) dialer: Dialer,
+    pub(crate) dialer: PeerDialer,
     pub(crate) connections: Connections,
     pub(crate) fence: Arc<FenceStore>,
     /// The reason why the last attempt to join or form a cluster failed.
@@ -142,7 +142,7 @@ impl Cluster {
         Ok(GroupRequestHeader {
             cluster_id: metadata.cluster_id.clone(),
             live_at_version: metadata.version,
-            ..omma_common::schema::group_request_header(collection, last_field_id)
+            ..omma_cluster::schema::group_request_header(collection, last_field_id)
         })
     }
 

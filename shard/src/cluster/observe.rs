@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::tls::Dialer;
-use omma_proto::internal::v1::{Metadata, Node as Peer, ObserveNodeRequest, ObserveNodeResponse, ObservedReplica};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{Metadata, Node as Peer, ObserveNodeRequest, ObserveNodeResponse, ObservedReplica};
+use omma_server::rpc::PeerDialer;
 use tokio::time::{Instant, timeout};
 
 use super::{Cluster, peers};
@@ -104,7 +104,7 @@ impl Cluster {
 }
 
 /// Returns the report of `peer`, or `None` if the peer is unreachable or has an unexpected ID.
-pub(super) async fn fetch_report(dialer: &Dialer, peer: &Peer) -> Option<ObserveNodeResponse> {
+pub(super) async fn fetch_report(dialer: &PeerDialer, peer: &Peer) -> Option<ObserveNodeResponse> {
     let report = peers::observe_node(dialer, &peer.address, ObserveNodeRequest {}).await;
     report.ok().filter(|report| report.node_id == peer.node_id)
 }
@@ -152,7 +152,7 @@ pub(super) async fn observe_replica(replica: &Replica) -> ObservedReplica {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::Group;
+    use omma_proto_internal::v1::Group;
 
     #[test]
     fn only_replicas_of_the_group_count() {

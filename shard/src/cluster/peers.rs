@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use omma_cluster::generation::Generation;
 use omma_common::deadline::Deadline;
-use omma_common::generation::Generation;
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::tls::Dialer;
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
-use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::*;
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::placement_service_client::PlacementServiceClient;
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::*;
+use omma_server::rpc::PeerDialer;
 use parking_lot::Mutex;
 use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
@@ -25,7 +25,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// A connection whose requests carry this node's cluster generation.
 pub(super) type PeerChannel = InterceptedService<Channel, Generation>;
 
-pub(super) async fn connect(dialer: &Dialer, address: &str) -> Result<PeerChannel, Status> {
+pub(super) async fn connect(dialer: &PeerDialer, address: &str) -> Result<PeerChannel, Status> {
     let endpoint = dialer
         .endpoint(address)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -47,7 +47,7 @@ fn format_error_chain(error: &dyn std::error::Error) -> String {
 /// response.
 macro_rules! define_rpcs {
     ($($client:ident::$name:ident($request:ident) -> $response:ident, $timeout:expr;)*) => {$(
-        pub(crate) async fn $name(dialer: &Dialer, address: &str, request: $request) -> Result<$response, Status> {
+        pub(crate) async fn $name(dialer: &PeerDialer, address: &str, request: $request) -> Result<$response, Status> {
             let mut client = $client::new(connect(dialer, address).await?).max_decoding_message_size(MAX_MESSAGE_BYTES);
             Ok(client.$name(Deadline::after($timeout).wrap_request(request)).await?.into_inner())
         }
@@ -68,7 +68,7 @@ define_rpcs! {
 
 /// Connects to the placement service of a node, for a series of requests.
 pub(super) async fn placement_client(
-    dialer: &Dialer,
+    dialer: &PeerDialer,
     address: &str,
 ) -> Result<PlacementServiceClient<PeerChannel>, Status> {
     let client = PlacementServiceClient::new(connect(dialer, address).await?);
@@ -93,7 +93,7 @@ impl Connections {
     }
 
     /// Returns a client for `node`. Replaces the pooled connection if the node's address has changed.
-    pub(super) fn shard_client(&self, dialer: &Dialer, node: &Node) -> Result<ShardServiceClient<Channel>, String> {
+    pub(super) fn shard_client(&self, dialer: &PeerDialer, node: &Node) -> Result<ShardServiceClient<Channel>, String> {
         let mut channels = self.channels.lock();
         let channel = match channels.get(&node.node_id) {
             Some((address, channel)) if *address == node.address => channel.clone(),
@@ -123,7 +123,7 @@ impl DigestClients {
     /// Returns the digests of a replica on the node at `address`, or `None` if the request fails.
     pub(crate) async fn get_digests(
         &mut self,
-        dialer: &Dialer,
+        dialer: &PeerDialer,
         address: &str,
         request: GetDigestsRequest,
     ) -> Option<GetDigestsResponse> {

@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 
 use futures::StreamExt;
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
 use tokio::time::Instant;
 
 use super::{Cluster, peers};

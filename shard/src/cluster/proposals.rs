@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{MetadataCommand, MetadataOutcome, MetadataRejection};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{MetadataCommand, MetadataOutcome, MetadataRejection};
 use prost::Message;
 
 use super::Cluster;

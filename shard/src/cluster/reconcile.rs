@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, stream};
 use omma_common::cpu::core_count;
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1::{Group, Metadata, ObservedReplica};
+use omma_proto_internal::v1::{Group, Metadata, ObservedReplica};
 
 use super::placement::OFFLINE_TIMEOUT;
 use super::{Cluster, replica_safety};

@@ -12,20 +12,20 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use omma_cluster::duplicates::hidden::OrphanedKeys;
+use omma_cluster::plan;
+use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::slot::slot_of;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::OrphanedKeys;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::FieldId;
-use omma_common::plan;
 use omma_common::rpc_span::RpcSpan;
-use omma_common::schema::built_in::THUMBNAIL;
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{
+use omma_proto::v1::Filter;
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{
     ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetKeptCopiesRequest, Group, GroupHit, GroupImage,
     GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
 };
-use omma_proto::v1::Filter;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
@@ -374,7 +374,7 @@ impl<'a> RemoteCollection<'a> {
                 }
             };
 
-            let mut rpc_span = RpcSpan::internal_client::<Req>(&node.address);
+            let mut rpc_span = omma_server::rpc::client_span::<Req>(&node.address);
             let rpc = send(
                 client,
                 rpc_span.span().in_scope(|| self.deadline.wrap_request(request.clone())),

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::tls::Dialer;
-use omma_proto::internal::v1::{GetMetadataRequest, Metadata, Node};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{GetMetadataRequest, Metadata, Node};
+use omma_server::rpc::PeerDialer;
 
 use super::observe::fetch_report;
 use super::peers;
@@ -15,7 +15,7 @@ use crate::metadata::is_placed_on;
 /// Returns the groups that have a confirmed leader on another node. A leader's log contains every acknowledged write,
 /// so this node's replica of such a group can safely be discarded.
 pub(super) async fn groups_led_elsewhere(
-    dialer: &Dialer,
+    dialer: &PeerDialer,
     nodes: &[Node],
     local_id: Option<NodeId>,
 ) -> BTreeSet<GroupId> {
@@ -36,7 +36,7 @@ pub(super) async fn groups_led_elsewhere(
 /// Fails if discarding all of this node's data could lose acknowledged writes. `addresses` lists other nodes.
 /// `local_id` is `None` if the node has lost its ID.
 pub(crate) async fn check_safe_to_discard(
-    dialer: &Dialer,
+    dialer: &PeerDialer,
     addresses: &[String],
     local_id: Option<NodeId>,
 ) -> Result<(), String> {
@@ -114,7 +114,7 @@ fn check_leaders(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::Group;
+    use omma_proto_internal::v1::Group;
 
     #[test]
     fn every_group_of_this_node_must_be_led_by_another() {

@@ -17,9 +17,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::placement_service_client::PlacementServiceClient;
+use omma_proto_internal::v1::{
     AdvanceSlotMove, AdvanceSlotMoveRequest, AdvanceSlotMoveResponse, EndSlotMove, EventPosition, ExportEventsRequest,
     ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest,
     SlotAction, SlotCursor, SlotMove, SwitchSlots,

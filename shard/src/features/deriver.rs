@@ -11,19 +11,19 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::FieldView;
+use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::values::{self, Values};
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{self, Attributes};
 use omma_common::ids::FieldId;
-use omma_common::schema::FieldView;
-use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_encoder::{EncodedImage, Flow, RgbImage};
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
+use omma_proto_internal::v1::{EncodeImageRequest, EncodeImageResponse, GroupHit, GroupRequestHeader, ImageParts};
 
 use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::inference::decode_embeddings;
@@ -114,7 +114,7 @@ pub(crate) trait Deriver: Sync {
         false
     }
 
-    /// Computes the value, encoded for the field's kind (see [`omma_common::schema::values`]). Must not block.
+    /// Computes the value, encoded for the field's kind (see [`omma_cluster::schema::values`]). Must not block.
     ///
     /// # Errors
     /// An error with the code `INVALID_ARGUMENT` means that the image is unusable. Other errors are retried.

@@ -24,9 +24,9 @@ mod sharpness;
 mod tags;
 mod thumbnail;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1::FieldSource;
+use omma_proto_internal::v1::FieldSource;
 
 use self::deriver::{Deriver, Input, Source};
 
@@ -90,7 +90,7 @@ pub(crate) fn user_addable_sources() -> Vec<FieldSource> {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::Schema;
+    use omma_cluster::schema::Schema;
     use omma_proto::v1::Field;
 
     use super::*;

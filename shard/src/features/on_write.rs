@@ -5,21 +5,21 @@ mod precomputed;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::file_value::StoredFileAttributes;
+use omma_cluster::schema::image::is_in_rename_token;
+use omma_cluster::schema::values::{self, Values};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::retry::Backoff;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::file_value::StoredFileAttributes;
-use omma_common::schema::image::is_in_rename_token;
-use omma_common::schema::values::{self, Values};
-use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::normalize;
 use omma_encoder::{EncodedImage, Flow, LoadedModel};
-use omma_proto::internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{Embedding, NewImage};
+use omma_proto_internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
 use prost::Message;
 
 use super::deriver::{Deriver, ImageContext, Input};

@@ -8,7 +8,7 @@ use std::io;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::{ForceQuorumRequest, InspectedReplica};
+use omma_proto_internal::v1::{ForceQuorumRequest, InspectedReplica};
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, LogIdOptionExt, RaftLogReader, RaftSnapshotBuilder};
 

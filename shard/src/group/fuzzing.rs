@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use prost::Message;
 
 use super::wire::{self, VoteKind};

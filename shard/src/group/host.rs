@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
-use omma_common::tls::Dialer;
+use omma_server::rpc::PeerDialer;
 use openraft::LogIdOptionExt;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -60,7 +60,7 @@ impl RaftHost {
         node_id: NodeId,
         timings: RaftTimings,
         addresses: AddressBook,
-        dialer: Dialer,
+        dialer: PeerDialer,
         disk_space: DiskSpace,
     ) -> Result<Arc<Self>, GroupError> {
         let shared_log = SharedLog::open(&data_dir.join("raft"), disk_space.clone())?;

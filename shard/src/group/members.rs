@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{METADATA_GROUP, NodeId};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::change_members_request::Change;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 use openraft::raft::Precondition;
 use openraft::{BasicNode, ChangeMembers, LogIdOptionExt, RaftMetrics};

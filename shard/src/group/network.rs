@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};

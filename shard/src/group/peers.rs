@@ -4,11 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use omma_common::generation::Generation;
+use omma_cluster::generation::Generation;
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::tls::{Dialer, InvalidAddress};
-use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
+use omma_common::tls::InvalidAddress;
+use omma_proto_internal::v1::raft_service_client::RaftServiceClient;
+use omma_server::rpc::PeerDialer;
 use parking_lot::{Mutex, RwLock};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
@@ -48,12 +49,12 @@ pub(super) struct Peer {
 #[derive(Default)]
 pub(super) struct Peers {
     addresses: AddressBook,
-    dialer: Dialer,
+    dialer: PeerDialer,
     connections: Mutex<HashMap<NodeId, Peer>>,
 }
 
 impl Peers {
-    pub(super) fn new(addresses: AddressBook, dialer: Dialer) -> Self {
+    pub(super) fn new(addresses: AddressBook, dialer: PeerDialer) -> Self {
         Self {
             addresses,
             dialer,
@@ -97,7 +98,7 @@ impl Peers {
     }
 }
 
-fn connect(dialer: &Dialer, address: &str) -> Result<RaftClient, InvalidAddress> {
+fn connect(dialer: &PeerDialer, address: &str) -> Result<RaftClient, InvalidAddress> {
     let channel = dialer.node_channel(address, PING_TIMEOUT)?;
     Ok(
         RaftServiceClient::with_interceptor(channel, dialer.generation().clone())
@@ -113,7 +114,7 @@ mod tests {
     #[tokio::test]
     async fn address_change_replaces_the_connections() {
         let addresses = AddressBook::default();
-        let peers = Peers::new(addresses.clone(), Dialer::default());
+        let peers = Peers::new(addresses.clone(), PeerDialer::default());
         assert_eq!(peers.get(1, "localhost:1").unwrap().address, "localhost:1");
 
         addresses.set(1, "localhost:2");

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 
 use super::state_machine::{SnapshotChunks, StateError};
 

@@ -8,7 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use prost::Message;

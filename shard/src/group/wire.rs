@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,

@@ -5,7 +5,7 @@
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{CheckpointManifest, StoredCollection, StoredOutcome, StoredRecord};
+use omma_proto_internal::v1::{CheckpointManifest, StoredCollection, StoredOutcome, StoredRecord};
 use prost::Message;
 
 use super::replica::generations::state_table;

@@ -11,9 +11,9 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::built_in::THUMBNAIL;
-use omma_proto::internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
+use omma_proto_internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
 use tokio::sync::oneshot;
 
 use super::IndexingConfig;

@@ -27,11 +27,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use omma_common::schema::built_in::THUMBNAIL;
+use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_index::{Quantization, dot};
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, DropRecords, ImageOutcome};
 use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, DropRecords, ImageOutcome};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;

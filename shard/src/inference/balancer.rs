@@ -8,8 +8,8 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::NodeId;
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{self as internal, EncodeImageRequest, EncodeImageResponse};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{self as internal, EncodeImageRequest, EncodeImageResponse};
 use parking_lot::Mutex;
 use tonic::Code;
 

@@ -5,12 +5,12 @@ pub(crate) mod sampling;
 
 use std::sync::Arc;
 
+use omma_cluster::embeddings::Embeddings;
 use omma_common::boxes;
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_encoder::{Comparer, EncodedImage, Encoder, EncoderConfig, Flow, LoadedModel};
-use omma_proto::internal::v1::{EncodeImageRequest, EncodeImageResponse};
+use omma_proto_internal::v1::{EncodeImageRequest, EncodeImageResponse};
 
 use self::balancer::LoadBalancer;
 use self::sampling::Samplers;

@@ -5,8 +5,8 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ExpireTombstones, Tombstone, UpsertRecord};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{ExpireTombstones, Tombstone, UpsertRecord};
 
 use super::filter_job::FilterJob;
 use super::{JobStep, PROPOSAL_TIMEOUT};

@@ -18,16 +18,16 @@
 use std::time::Duration;
 
 use futures::StreamExt;
+use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::values::Values;
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
-use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::values::Values;
-use omma_common::schema::{FieldView, Schema};
 use omma_encoder::Flow;
-use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader};
+use omma_proto_internal::v1::{ComputedValue, GroupRequestHeader};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;

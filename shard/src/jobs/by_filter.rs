@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::{JobEntry, StoredRecord};
 use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::{JobEntry, StoredRecord};
 
 use super::filter_job::FilterJob;
 use super::{JobStep, TARGET_STEP_DURATION};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use omma_common::schema::image::timestamp_to_micros;
-use omma_proto::internal::v1::{JobCount, JobEntry, JobWrite, Metadata};
+use omma_cluster::schema::image::timestamp_to_micros;
 use omma_proto::v1::JobState;
+use omma_proto_internal::v1::{JobCount, JobEntry, JobWrite, Metadata};
 
 use super::{progress, report};
 use crate::images::job_counts;

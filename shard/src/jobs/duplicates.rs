@@ -12,14 +12,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_cluster::duplicates::state::encode_matches;
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::state::encode_matches;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{ComputedValue, JobEntry, Matches};
 use omma_proto::v1::{JobState, SkipReason};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{ComputedValue, JobEntry, Matches};
 
 use super::stall::{Severity, StepError};
 use super::{JobStep, TARGET_STEP_DURATION, progress, report};

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use omma_cluster::duplicates::hidden::{hidden_conditions, mentions_hidden};
+use omma_cluster::schema::update::list_value_count;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::{hidden_conditions, mentions_hidden};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter;
-use omma_common::schema::update::list_value_count;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{AttributeUpdate, Filter};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{
     AttributeLimits, GroupRequestHeader, ImageOutcome, JobEntry, MatchingUpdate, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{AttributeUpdate, Filter};
 use prost::Message;
 
 use super::counts;

@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
+use omma_cluster::duplicates::hidden::mentions_hidden;
+use omma_cluster::schema::{stored, values};
+use omma_cluster::slot::slot_of;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::mentions_hidden;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::{stored, values};
-use omma_common::slot::slot_of;
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     DeleteRecords, DuplicateChange, GetMetadataRequest, GroupRequestHeader, JobEntry, Metadata, UpsertMode,
     UpsertRecord,
 };

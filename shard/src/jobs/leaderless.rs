@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use omma_proto::internal::v1::JobEntry;
 use omma_proto::v1::JobState;
+use omma_proto_internal::v1::JobEntry;
 
 use super::{PROPOSAL_TIMEOUT, progress, report};
 use crate::node::Node;

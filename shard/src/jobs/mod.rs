@@ -30,16 +30,16 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use omma_cluster::schema::stored;
+use omma_cluster::slot::SlotSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::Permits;
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::stored;
-use omma_common::slot::SlotSet;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobProgress, JobWrite, SetFields};
 use omma_proto::v1::{JobState, WriteEffect};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobProgress, JobWrite, SetFields};
+use omma_server::fair::Permits;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Code;
 

@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use omma_common::fair::Permits;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::JobEntry;
-use omma_proto::internal::v1::job_entry::Work;
+use omma_proto_internal::v1::JobEntry;
+use omma_proto_internal::v1::job_entry::Work;
+use omma_server::fair::Permits;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 

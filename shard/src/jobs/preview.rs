@@ -3,16 +3,16 @@
 //! A client that copies an image's attributes to another ID, or brings back a missing image, creates a new image, which
 //! earlier jobs skip. What it has read must therefore include these jobs already.
 
+use omma_cluster::duplicates::hidden::mentions_hidden;
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::inheritance::ImageBeforeWrite;
+use omma_cluster::schema::update::apply_update;
+use omma_cluster::schema::values;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::mentions_hidden;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::inheritance::ImageBeforeWrite;
-use omma_common::schema::update::apply_update;
-use omma_common::schema::values;
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{GroupImage, JobEntry, Metadata, StoredRecord};
+use omma_proto_internal::v1::{GroupImage, JobEntry, Metadata, StoredRecord};
 
 use super::filter_job::FilterJob;
 use super::later_writes::unfinished_jobs;

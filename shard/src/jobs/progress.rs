@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, JobProgress, Metadata, SlotRange};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{JobEntry, JobProgress, Metadata, SlotRange};
 
 use crate::images::DocId;
 use crate::metadata::feature_level::is_upgraded;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant, SystemTime};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{
     CompleteDuplicates, FailJob, JobCount, JobEntry, JobProgress, MetadataCommand, ProposeMetadataRequest, ReportJob,
 };
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::JobProgress;
+use omma_proto_internal::v1::JobProgress;
 use tonic::Code;
 
 /// The maximum length of an error message in the metadata, in bytes.

@@ -107,7 +107,7 @@ fn checksum(group: GroupId, kind: RecordKind, index: u64, message: &[u8]) -> u32
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::RaftVote;
+    use omma_proto_internal::v1::RaftVote;
 
     const VOTE: RaftVote = RaftVote {
         term: 3,

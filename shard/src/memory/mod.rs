@@ -11,7 +11,7 @@ mod shares;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use omma_common::metrics::Scrape;
+use omma_server::metrics::Scrape;
 use parking_lot::Mutex;
 
 pub(crate) use limits::Headroom;

@@ -4,8 +4,8 @@
 //! names an existing collection.
 
 use omma_common::ids::check_collection_name;
-use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRejection, SetAlias};
 use omma_proto::v1::{Alias, Collection};
+use omma_proto_internal::v1::{DeleteAlias, Metadata, MetadataRejection, SetAlias};
 
 use super::effect::{CommandResult, Effect, collection_position, live_collection};
 
@@ -77,9 +77,9 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> CommandRe
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::DeleteCollection;
-    use omma_proto::internal::v1::metadata_command::Command;
-    use omma_proto::internal::v1::metadata_outcome::Outcome;
+    use omma_proto_internal::v1::DeleteCollection;
+    use omma_proto_internal::v1::metadata_command::Command;
+    use omma_proto_internal::v1::metadata_outcome::Outcome;
 
     use super::*;
     use crate::metadata::testing;

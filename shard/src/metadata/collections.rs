@@ -3,10 +3,10 @@
 //! A *field* holds one value for each image, such as an embedding. The *default field* is the vector field that a
 //! search uses if it names none.
 
+use omma_cluster::schema::Schema;
 use omma_common::ids::check_collection_name;
-use omma_common::schema::Schema;
-use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRejection, UpdateCollection};
 use omma_proto::v1::Collection;
+use omma_proto_internal::v1::{CollectionEntry, Metadata, MetadataRejection, UpdateCollection};
 
 use super::effect::{CommandResult, Effect, collection_position, live_entry};
 use super::{aliases, fields, jobs};

@@ -9,11 +9,11 @@
 //! collection's UID, which never changes, so they replicate and reshard a retained collection like any other. They drop
 //! its images only after the state `purging` has been committed. An undelete therefore recovers all images, or fails.
 
-use omma_proto::internal::v1::{
+use omma_proto::v1::Collection;
+use omma_proto_internal::v1::{
     CollectionEntry, DeleteCollection, DeletedCollectionEntry, DeletedCollectionSelector, Metadata, MetadataRejection,
     PurgeCollection, PurgeExpiredCollections, RemoveCollection, UndeleteCollection,
 };
-use omma_proto::v1::Collection;
 use prost_types::Timestamp;
 
 use super::effect::{ChangeResult, CommandResult, Effect, collection_position};

@@ -1,7 +1,7 @@
 //! The result types of metadata commands, and the lookup of collections by name.
 
-use omma_proto::internal::v1::{CollectionEntry, Metadata, MetadataRejection};
 use omma_proto::v1::Collection;
+use omma_proto_internal::v1::{CollectionEntry, Metadata, MetadataRejection};
 
 /// The effect of an accepted command.
 pub(super) struct Effect {

@@ -1,7 +1,7 @@
 //! Requests to erase deleted data from the disks. Each node compares them with the last erasure that it has completed,
 //! so a node that was down also learns of them.
 
-use omma_proto::internal::v1::Metadata;
+use omma_proto_internal::v1::Metadata;
 
 use super::feature_level::is_upgraded;
 

@@ -12,7 +12,7 @@
 //! command or a field that the previous release does not know only once [`is_upgraded`] is true.
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::Metadata;
+use omma_proto_internal::v1::Metadata;
 
 use crate::group::state_machine::StateError;
 

@@ -7,16 +7,16 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use omma_cluster::schema::built_in::LAST_RESERVED_ID;
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_common::models::supports_vector_space;
-use omma_common::schema::built_in::LAST_RESERVED_ID;
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{
     AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin, ReplaceMap,
 };
-use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 
 use super::deletion::stored_collections;
 use super::effect::{ChangeResult, CommandResult, Effect, live_entry};

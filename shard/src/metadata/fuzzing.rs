@@ -1,6 +1,6 @@
 //! The fuzz target for metadata commands.
 
-use omma_proto::internal::v1::{Metadata, MetadataCommand};
+use omma_proto_internal::v1::{Metadata, MetadataCommand};
 use prost::Message;
 
 use super::state::apply;

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::ids::GroupId;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     AddGroup, BeginSlotMove, Group, Metadata, MetadataRejection, RetireGroup, SetGroups, SlotMove, SwitchSlots,
 };
 
@@ -223,7 +223,7 @@ pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> ChangeRes
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{Node, SlotRange};
+    use omma_proto_internal::v1::{Node, SlotRange};
 
     use super::*;
 

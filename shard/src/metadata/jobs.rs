@@ -11,14 +11,14 @@ mod history;
 mod queue;
 
 use bytes::Bytes;
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::ids::FieldId;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{Collection, JobState};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{
     CompleteDuplicates, DuplicatesStage, FailJob, JobCount, JobEntry, JobProgress, Metadata, MetadataRejection,
     ReportJob, SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
 };
-use omma_proto::v1::{Collection, JobState};
 use prost::Message;
 use prost_types::Timestamp;
 

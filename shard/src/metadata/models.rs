@@ -7,8 +7,8 @@
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
-use omma_proto::internal::v1::{Metadata, MetadataRejection};
 use omma_proto::v1::{Model, VectorSpace};
+use omma_proto_internal::v1::{Metadata, MetadataRejection};
 
 use super::deletion::stored_collections;
 use super::effect::ChangeResult;

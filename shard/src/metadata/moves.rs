@@ -4,7 +4,7 @@
 //! Each command carries the epoch (version) of the cluster map that it was planned for, so delayed and duplicated
 //! commands have no effect. A result of `Ok(true)` means that the command has changed the map.
 
-use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
+use omma_proto_internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
 
 use super::effect::ChangeResult;
 use super::groups::{check_epoch, group_mut};
@@ -79,7 +79,7 @@ pub(super) fn prefer_leader(metadata: &mut Metadata, prefer: &PreferLeader) -> C
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{Group, Node, ReplicaMove};
+    use omma_proto_internal::v1::{Group, Node, ReplicaMove};
 
     use super::*;
 

@@ -6,8 +6,8 @@
 //! Each command returns `Ok(true)` if it changed the metadata, and `Ok(false)` if there was nothing to do. Every change
 //! increments `epoch`, the version of the cluster map, which records the nodes and the placement of replicas on them.
 
-use omma_proto::internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 
 use super::effect::ChangeResult;
 

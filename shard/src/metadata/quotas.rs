@@ -9,9 +9,9 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
 use omma_proto::v1::{Collection, Field};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
 use prost::encoding::{message, string};
 
 use super::deletion::stored_collections;

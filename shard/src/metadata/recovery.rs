@@ -3,11 +3,11 @@
 //! The surviving metadata may lack acknowledged changes. It must neither reuse the IDs that those changes assigned, nor
 //! continue a deletion that they canceled.
 
-use omma_common::generation::{append_generation, generation_of};
+use omma_cluster::generation::{append_generation, generation_of};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{CollectionEntry, CompleteRecovery, JobEntry, Metadata, MetadataRejection, Node};
 use omma_proto::v1::{JobState, NodeState};
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{CollectionEntry, CompleteRecovery, JobEntry, Metadata, MetadataRejection, Node};
 use prost_types::Timestamp;
 
 use super::{collections, groups};
@@ -123,7 +123,7 @@ fn postpone_deletions(metadata: &mut Metadata, now: Timestamp) {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{DeleteCollection, DeletedCollectionEntry};
+    use omma_proto_internal::v1::{DeleteCollection, DeletedCollectionEntry};
 
     use super::*;
     use crate::metadata::deletion::has_expired;

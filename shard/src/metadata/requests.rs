@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::Collection;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     IdempotencyKey, Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RestoreCollection,
     SubscriptionEntry, UpdateCollection,
 };
-use omma_proto::v1::Collection;
 
 use super::effect::Effect;
 
@@ -123,9 +123,9 @@ fn evict_one(requests: &mut Vec<RememberedRequest>) {
 #[cfg(test)]
 mod tests {
     use omma_common::limits::*;
-    use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{MetadataOutcome, SetAlias, SetMovesPaused};
     use omma_proto::v1::{Field, FieldKind, VectorSpace};
+    use omma_proto_internal::v1::metadata_outcome::Outcome;
+    use omma_proto_internal::v1::{MetadataOutcome, SetAlias, SetMovesPaused};
     use prost::Message;
 
     use super::*;

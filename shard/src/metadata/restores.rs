@@ -3,12 +3,12 @@
 //! While a restore is unfinished, the collection is marked with the backup's ID, and only that restore may write to it.
 //! A *subscription* is a stored query that is matched against new writes.
 
+use omma_cluster::schema::{self, Schema};
 use omma_common::backup::unfinished_restore;
 use omma_common::ids::FieldId;
-use omma_common::schema::{self, Schema};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{FinishRestore, Metadata, MetadataRejection, RestoreCollection, SubscriptionEntry};
 use omma_proto::v1::{Collection, RestoreStatus};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{FinishRestore, Metadata, MetadataRejection, RestoreCollection, SubscriptionEntry};
 
 use super::effect::{CommandResult, Effect, live_collection, live_entry};
 use super::{collections, fields, subscriptions};
@@ -120,8 +120,8 @@ pub(super) fn check_command(metadata: &Metadata, command: &Command) -> Result<()
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{AddField, DropField, StartDeletion, StartDuplicates, StartUpdate};
+    use omma_proto_internal::v1::metadata_outcome::Outcome;
+    use omma_proto_internal::v1::{AddField, DropField, StartDeletion, StartDuplicates, StartUpdate};
 
     use super::*;
     use crate::metadata::testing;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
-use omma_proto::internal::v1::{IdempotencyKey, Metadata, MetadataRejection, SavedResponse};
+use omma_proto_internal::v1::{IdempotencyKey, Metadata, MetadataRejection, SavedResponse};
 use prost::Message;
 
 use super::effect::ChangeResult;

@@ -2,10 +2,10 @@
 //!
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRejection};
 use omma_proto::v1::{Collection, Model};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRejection};
 
 use super::effect::{ChangeResult, CommandResult, Effect};
 use super::{

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{Metadata, MetadataCommand};
+use omma_proto_internal::v1::{Metadata, MetadataCommand};
 use prost::Message;
 use tokio::sync::watch;
 
@@ -162,8 +162,8 @@ impl StateMachine for MetadataStateMachine {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::metadata_command::Command;
-    use omma_proto::internal::v1::{FormCluster, Group, Node, RaiseFeatureLevel};
+    use omma_proto_internal::v1::metadata_command::Command;
+    use omma_proto_internal::v1::{FormCluster, Group, Node, RaiseFeatureLevel};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
-use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
+use omma_proto_internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
 use prost::Message;
 
 use super::deletion::stored_entries;

@@ -1,9 +1,9 @@
 //! Fixtures for tests of the metadata.
 
-use omma_common::schema::source;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{CreateCollection, Metadata, MetadataCommand, MetadataOutcome};
+use omma_common::source;
 use omma_proto::v1::{Collection, Field, FieldKind, FieldState, VectorSpace};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{CreateCollection, Metadata, MetadataCommand, MetadataOutcome};
 
 use super::state;
 

@@ -19,11 +19,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use omma_cluster::model_files::{self, Digest};
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{
     MAX_MODEL_CHUNK_BYTES, MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODELS, MAX_VECTOR_FIELDS,
 };
-use omma_common::model_files::{self, Digest};
 use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 use parking_lot::Mutex;
 use tempfile::TempDir;

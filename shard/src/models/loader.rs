@@ -8,17 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use omma_cluster::model_files;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::model_files;
-use omma_common::tls::Dialer;
 use omma_encoder::{Encoder, LoadedModel, ModelSource};
 pub(super) use omma_ocr::OcrEngine;
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{Metadata, ReadModelFileRequest};
 use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest, VectorSpace};
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{Metadata, ReadModelFileRequest};
+use omma_server::rpc::PeerDialer;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -70,7 +70,7 @@ pub(crate) struct Loader {
     pub(crate) files: Arc<ModelFiles>,
     /// The cluster metadata. On an encoder node, which runs models but stores no images, it has only nodes and models.
     pub(crate) metadata: watch::Receiver<Arc<Metadata>>,
-    pub(crate) dialer: Dialer,
+    pub(crate) dialer: PeerDialer,
     pub(crate) node_id: NodeId,
     /// This node's address, for error messages.
     pub(crate) address: String,

@@ -7,8 +7,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use omma_cluster::model_files::{self, Digest};
 use omma_common::error::ApiError;
-use omma_common::model_files::{self, Digest};
 use omma_common::vector;
 use omma_proto::v1::{ModelFile, Weights};
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Per-collection metrics. They are computed on each scrape, so they disappear when their collection is deleted.
 
-use omma_common::metrics::Scrape;
-use omma_proto::internal::v1::{Metadata, StoredCollection};
+use omma_proto_internal::v1::{Metadata, StoredCollection};
+use omma_server::metrics::Scrape;
 
 use crate::replicas::LocalReplica;
 

@@ -9,8 +9,8 @@ mod steps;
 
 use std::time::Duration;
 
-use omma_common::metrics::Scrape;
-use omma_proto::internal::v1::CompletedErasure;
+use omma_proto_internal::v1::CompletedErasure;
+use omma_server::metrics::Scrape;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

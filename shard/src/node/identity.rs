@@ -8,8 +8,8 @@ use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::Metadata;
 use serde::{Deserialize, Serialize};
 
 use crate::data_folder;

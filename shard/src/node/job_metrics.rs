@@ -1,9 +1,9 @@
 //! Exports the state and progress of the cluster's jobs as metrics.
 
-use omma_common::metrics::Scrape;
-use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, JobProgress};
 use omma_proto::v1::JobState;
+use omma_proto_internal::v1::job_entry::Work;
+use omma_proto_internal::v1::{JobEntry, JobProgress};
+use omma_server::metrics::Scrape;
 
 use crate::metadata::jobs::is_runnable;
 

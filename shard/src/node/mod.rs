@@ -16,7 +16,7 @@ mod tenant_metrics;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use omma_common::tls::Dialer;
+use omma_server::rpc::PeerDialer;
 use parking_lot::Mutex;
 
 use self::erasure::Eraser;
@@ -62,7 +62,7 @@ pub(crate) struct Node {
 impl Node {
     /// Opens the stores and starts the metadata replica. Replicas of shard groups start later, once the cluster map
     /// assigns them to this node.
-    pub(crate) async fn open(config: ShardConfig, dialer: Dialer) -> Result<Arc<Self>, NodeError> {
+    pub(crate) async fn open(config: ShardConfig, dialer: PeerDialer) -> Result<Arc<Self>, NodeError> {
         let config = Arc::new(config);
         let addresses = AddressBook::default();
         let data_dir = config.flags.data_dir.clone();

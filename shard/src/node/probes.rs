@@ -5,10 +5,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use omma_common::admin::HealthSource;
 use omma_common::ids::NodeId;
-use omma_common::metrics::Scrape;
-use omma_proto::internal::v1::Metadata;
+use omma_proto_internal::v1::Metadata;
+use omma_server::admin::HealthSource;
+use omma_server::metrics::Scrape;
 
 use super::{Node, collection_metrics, job_metrics, tenant_metrics};
 use crate::disk_space::DiskSpace;
@@ -324,7 +324,7 @@ fn disk_usage(folder: &Path) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{Group, Node as NodeEntry};
+    use omma_proto_internal::v1::{Group, Node as NodeEntry};
 
     use super::*;
 

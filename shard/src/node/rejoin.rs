@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use omma_common::tls::Dialer;
+use omma_server::rpc::PeerDialer;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ pub(super) fn read_damage_marker(data_dir: &Path) -> Option<String> {
 /// Gives this node a new ID and an empty data folder. Fails and changes nothing if the cluster may need the old data.
 pub(super) async fn reset_node(
     config: &ShardConfig,
-    dialer: &Dialer,
+    dialer: &PeerDialer,
     identity: NodeIdentity,
     reason: String,
 ) -> Result<NodeIdentity, NodeError> {

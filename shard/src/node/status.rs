@@ -2,10 +2,10 @@
 //!
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
+use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::ids::METADATA_GROUP;
-use omma_common::schema::built_in::THUMBNAIL;
-use omma_proto::internal::v1::{GetNodeStatusResponse, LeaderHint, ReplicaCollectionStats, ReplicaState};
 use omma_proto::v1::{NodeStatus, ReplicaStatus};
+use omma_proto_internal::v1::{GetNodeStatusResponse, LeaderHint, ReplicaCollectionStats, ReplicaState};
 
 use super::Node;
 use crate::cluster::metadata_digest;

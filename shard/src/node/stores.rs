@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use omma_common::admin::HealthSource;
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_common::tls::Dialer;
+use omma_server::admin::HealthSource;
+use omma_server::rpc::PeerDialer;
 
 use super::identity::{NodeIdentity, StoredId, check_log_exists};
 use super::{failure, rejoin};
@@ -38,7 +38,7 @@ pub(super) struct Stores {
 pub(super) async fn open(
     config: &ShardConfig,
     addresses: &AddressBook,
-    dialer: &Dialer,
+    dialer: &PeerDialer,
     mut identity: NodeIdentity,
 ) -> Result<(NodeIdentity, Stores, Replica, CheckpointPreloader), NodeError> {
     // On a full disk, the stores cannot be opened.

@@ -1,6 +1,6 @@
 //! Exports the resource usage of each tenant as metrics.
 
-use omma_common::metrics::Scrape;
+use omma_server::metrics::Scrape;
 
 use crate::accounts::TenantAccounts;
 use crate::background::tenant_usage::bytes_by_tenant;

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use omma_common::admin::{HealthSource, Probes};
 use omma_common::deadline::Deadline;
-use omma_common::metrics::Scrape;
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::Dialer;
-use omma_common::tls::args::{PeerTlsArgs, peer_dialer};
 use omma_encoder::{Device, Encoder, EncoderConfig, Precision};
-use omma_proto::internal::v1::offload_service_client::OffloadServiceClient;
-use omma_proto::internal::v1::{GetEncoderConfigRequest, GetEncoderConfigResponse, Metadata};
+use omma_proto_internal::v1::offload_service_client::OffloadServiceClient;
+use omma_proto_internal::v1::{GetEncoderConfigRequest, GetEncoderConfigResponse, Metadata};
+use omma_server::admin::{HealthSource, Probes};
+use omma_server::metrics::Scrape;
+use omma_server::rpc::PeerDialer;
+use omma_server::security::{PeerTlsArgs, peer_dialer};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
@@ -203,7 +203,7 @@ fn lock_data_folder(args: &EncoderNodeArgs) -> Result<(PathBuf, File), NodeError
 
 impl EncoderNode {
     /// Polls one shard node for the configuration until it fails, and then moves on to the next. Never returns.
-    async fn poll_cluster(&self, peers: &[String], dialer: &Dialer, metadata_sender: watch::Sender<Arc<Metadata>>) {
+    async fn poll_cluster(&self, peers: &[String], dialer: &PeerDialer, metadata_sender: watch::Sender<Arc<Metadata>>) {
         let mut last_logged_error = None;
         loop {
             let metadata = self.models.metadata();
@@ -228,7 +228,7 @@ impl EncoderNode {
     async fn poll_node(
         &self,
         address: &str,
-        dialer: &Dialer,
+        dialer: &PeerDialer,
         metadata_sender: &watch::Sender<Arc<Metadata>>,
     ) -> Result<std::convert::Infallible, Status> {
         let channel = dialer

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_encoder::{Flow, InferenceRequest, Load, Speed};
-use omma_proto::internal::v1::{EncoderLoad, RunTasksResponse};
+use omma_proto_internal::v1::{EncoderLoad, RunTasksResponse};
 
 /// The maximum time between two load reports of a remote encoder.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);

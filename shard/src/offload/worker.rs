@@ -12,13 +12,13 @@ use omma_common::deadline::Deadline;
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::retry::Backoff;
-use omma_common::tls::Dialer;
 use omma_common::vector;
 use omma_encoder::{Encoder, LoadedModel};
-use omma_proto::internal::v1::offload_service_client::OffloadServiceClient;
-use omma_proto::internal::v1::run_tasks_request::Message;
-use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
+use omma_proto_internal::v1::offload_service_client::OffloadServiceClient;
+use omma_proto_internal::v1::run_tasks_request::Message;
+use omma_proto_internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
+use omma_server::rpc::PeerDialer;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tokio_stream::wrappers::ReceiverStream;
@@ -45,7 +45,7 @@ pub(crate) struct EncoderWorker<'a> {
     pub(crate) name: Option<&'a str>,
     pub(crate) encoder: &'a Encoder,
     pub(crate) models: &'a Models,
-    pub(crate) dialer: &'a Dialer,
+    pub(crate) dialer: &'a PeerDialer,
 }
 
 impl EncoderWorker<'_> {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_proto::internal::v1::ForceQuorumRequest;
+use omma_proto_internal::v1::ForceQuorumRequest;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 

@@ -8,12 +8,12 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use omma_cluster::schema::built_in::DUPLICATES;
+use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::built_in::DUPLICATES;
-use omma_common::schema::stored;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, KeptEntries, UpsertRecord, UpsertRecords,
 };
 use prost::Message;

@@ -5,11 +5,11 @@
 //!
 //! The *cost* of attributes estimates the work of indexing them, in bytes: their size, plus a fixed amount per token.
 
+use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::schema::stored;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
 
 use super::LocalReplica;
 use super::propose::now_micros;

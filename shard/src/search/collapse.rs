@@ -9,11 +9,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
+use omma_cluster::plan::{Collapser, value_fingerprints};
 use omma_common::attribute_keys::value_key;
 use omma_common::filter::is_in;
-use omma_common::plan::{Collapser, value_fingerprints};
-use omma_proto::internal::v1::Collapse;
 use omma_proto::v1::AttributeValue;
+use omma_proto_internal::v1::Collapse;
 
 use super::retrieve::{Candidate, Goal, Search, sort};
 use crate::group::state_machine::StateError;

@@ -1,12 +1,12 @@
 //! Converts candidates to the hits of a response.
 
 use bytes::{Bytes, BytesMut};
+use omma_cluster::plan::{self, fusion, summary};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::plan::{self, fusion, summary};
 use omma_index::attributes::DocValue;
-use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::{AttributeValue, Explanation, TermScore};
+use omma_proto_internal::v1::GroupHit;
 use omma_text::{ImageScore, Scorer};
 use prost::Message;
 

@@ -1,7 +1,7 @@
 //! Ranks images whose scores need no vectors: those of a query with only keywords or colors, and keyword matches that
 //! have no embedding.
 
-use omma_common::plan::fusion;
+use omma_cluster::plan::fusion;
 use omma_common::topk::TopK;
 use omma_index::attributes::Selection;
 

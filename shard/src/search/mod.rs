@@ -24,10 +24,10 @@ mod profile;
 mod retrieve;
 mod select;
 
+use omma_cluster::slot::SlotSet;
 use omma_common::ids::FieldId;
-use omma_common::slot::SlotSet;
 use omma_common::telemetry;
-use omma_proto::internal::v1::{GroupHits, GroupQuery};
+use omma_proto_internal::v1::{GroupHits, GroupQuery};
 use tracing::Span;
 use tracing::field::Empty;
 

@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::plan::fusion;
-use omma_proto::internal::v1::Signal;
+use omma_cluster::plan::fusion;
+use omma_proto_internal::v1::Signal;
 
 use super::retrieve::{Candidate, Goal, SCORE_EPSILON, Search};
 use crate::group::state_machine::StateError;

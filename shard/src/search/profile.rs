@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use omma_proto::internal::v1::GroupQuery;
 use omma_proto::v1::SearchStep;
+use omma_proto_internal::v1::GroupQuery;
 
 /// The finished steps of a search. Each step begins when the previous one ends.
 pub(super) struct Profile {

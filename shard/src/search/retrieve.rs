@@ -6,16 +6,16 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use omma_cluster::plan::fusion::{self, Score};
+use omma_cluster::plan::previous_pages::PreviousPageIds;
 use omma_common::ids::FieldId;
 use omma_common::limits::EXACT_ACCURACY;
-use omma_common::plan::fusion::{self, Score};
-use omma_common::plan::previous_pages::PreviousPageIds;
 use omma_common::topk::compare_by_rank;
 use omma_common::vector;
 use omma_index::AllowList;
 use omma_index::attributes::Selection;
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Fusion, GroupQuery};
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::{Fusion, GroupQuery};
 
 use super::select::FilterResults;
 use crate::group::state_machine::StateError;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::plan;
+use omma_cluster::plan;
 use omma_index::AllowList;
 use omma_index::attributes::{Boosts, DocValues, KeywordScores, Selection};
-use omma_proto::internal::v1::GroupQuery;
-use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::v1::Filter;
+use omma_proto_internal::v1::GroupQuery;
+use omma_proto_internal::v1::retriever::Kind;
 
 use super::profile::Profile;
 use crate::images::{DocId, Expiry, FilterEvaluator, SearchScope};

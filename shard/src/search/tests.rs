@@ -4,13 +4,13 @@ mod ranking;
 
 use std::collections::BTreeMap;
 
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::plan::{self, fusion};
 use omma_common::boxes;
-use omma_common::embeddings::Embeddings;
-use omma_common::plan::{self, fusion};
 use omma_common::vector::to_bytes;
 use omma_index::dot;
-use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Retriever, Signal, UpsertRecord};
 use omma_proto::v1::BoundingBox;
+use omma_proto_internal::v1::{Fusion, GroupHit, GroupQuery, Retriever, Signal, UpsertRecord};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use omma_cluster::objects;
 use omma_common::file_attributes::{Attributes, FILE_DIGEST};
-use omma_common::{frames, objects};
-use omma_proto::internal::v1::FrameRange;
+use omma_common::frames;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
+use omma_proto_internal::v1::FrameRange;
 
 /// Returns the position of a frame in its video, or `None` for an image that is not a frame.
 pub(super) fn frame_range(attributes: &Attributes) -> Option<FrameRange> {

@@ -12,16 +12,16 @@ pub(crate) mod subscriptions;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_cluster::schema::image::micros_to_timestamp;
+use omma_cluster::schema::inheritance::image_after_write;
+use omma_cluster::schema::update::apply_update;
+use omma_cluster::schema::{Schema, stored, values};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::image::micros_to_timestamp;
-use omma_common::schema::inheritance::image_after_write;
-use omma_common::schema::update::apply_update;
-use omma_common::schema::{Schema, stored, values};
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, StoredSchema, UpsertRecords};
 use omma_proto::v1::Filter;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, StoredSchema, UpsertRecords};
 
 use self::subscriptions::{SubscriptionCache, Subscriptions};
 use crate::admission::Admission;

@@ -7,18 +7,18 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::plan::fusion;
+use omma_cluster::schema::values::{self, Values};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_common::filter;
 use omma_common::ids::GroupId;
-use omma_common::plan::fusion;
-use omma_common::schema::values::{self, Values};
-use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{FrameRange, Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
 use omma_proto::v1::Filter;
+use omma_proto_internal::v1::{FrameRange, Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 

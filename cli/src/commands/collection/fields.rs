@@ -18,10 +18,10 @@ use omma_client::Omma;
 use omma_client::proto::{
     Collection, Field, MapSettings, MislabeledSettings, ObjectSettings, OcrSettings, TagSettings, VectorSpace,
 };
+use omma_cluster::schema::Schema;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
 use omma_common::models::{is_embedding_model, name_in_cluster, uncropped_space};
-use omma_common::schema::Schema;
 use serde_json::json;
 
 use super::show::describe_collection;

@@ -4,8 +4,8 @@
 
 use omma_client::Omma;
 use omma_client::proto::{Collection, Job, JobState};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::models::is_uncropped_space;
-use omma_common::schema::{FieldView, Schema};
 
 /// A field that some images lack, and that no job is computing.
 pub(super) struct IncompleteField {

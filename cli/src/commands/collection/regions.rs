@@ -4,7 +4,8 @@
 use clap::ValueEnum;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Field, RegionSettings};
-use omma_common::schema::{Schema, source};
+use omma_cluster::schema::Schema;
+use omma_common::source;
 use serde_json::json;
 
 use super::fields::add_computed_field;

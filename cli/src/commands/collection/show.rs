@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use omma_client::Omma;
 use omma_client::proto::{Collection, IndexType};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::backup::unfinished_restore;
 use omma_common::limits::DEFAULT_TARGET_RECALL;
-use omma_common::schema::{FieldView, Schema};
 
 use super::attribute_settings;
 use super::incomplete::{self, IncompleteField};

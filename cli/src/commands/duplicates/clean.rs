@@ -17,7 +17,7 @@ use omma_client::Omma;
 use omma_client::proto::{
     Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, ReviewReason, Verdict,
 };
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_sync::Observer;
 use omma_sync::clean::{self, DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
 use serde_json::{Value, json};

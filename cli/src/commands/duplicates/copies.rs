@@ -5,7 +5,7 @@
 use omma_client::Omma;
 use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{Duplicate, DuplicatesOfImage};
-use omma_common::duplicates::relation::is_copy;
+use omma_cluster::duplicates::relation::is_copy;
 use serde_json::json;
 
 use super::display::{format_relation, relation_csv_cells};

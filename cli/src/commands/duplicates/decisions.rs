@@ -6,8 +6,8 @@
 use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
 use omma_client::{ListOptions, Omma, filter};
-use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
+use omma_cluster::duplicates::relation::is_copy;
+use omma_cluster::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 

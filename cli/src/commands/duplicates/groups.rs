@@ -8,7 +8,7 @@ use omma_client::Omma;
 use omma_client::proto::{
     Decision, DuplicateGroup, DuplicateImage, DuplicateKind, DuplicateKindCount, ListDuplicatesRequest, Verdict,
 };
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
 use serde_json::json;
 

@@ -4,10 +4,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use omma_common::admin;
-use omma_common::telemetry::{DEFAULT_FILTER, TelemetryArgs};
-use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 use omma_coordinator::AccessArgs;
+use omma_server::admin;
+use omma_server::security::{PeerTlsArgs, PublicTlsArgs};
+use omma_server::telemetry::{DEFAULT_FILTER, TelemetryArgs};
 
 use super::data_folder;
 use super::folder::FolderArgs;

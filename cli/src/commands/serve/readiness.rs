@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use omma_common::admin::Probes;
 use omma_common::deadline::Deadline;
-use omma_common::rpc::InProcessChannel;
-use omma_proto::internal::v1::GetMetadataRequest;
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::GetMetadataRequest;
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_server::admin::Probes;
+use omma_server::rpc::InProcessChannel;
 use tokio::time::Instant;
 
 use crate::output::print_note;

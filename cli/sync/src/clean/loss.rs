@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
-use omma_common::duplicates::{FileAttributesView, FileQuality, find_extra_data};
+use omma_cluster::duplicates::{FileAttributesView, FileQuality, find_extra_data};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
 

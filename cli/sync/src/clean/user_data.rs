@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use omma_client::proto::Image;
+use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, LAST_RESERVED_ID};
+use omma_cluster::schema::values::{self, Values};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE_ATTRIBUTES, LAST_RESERVED_ID};
-use omma_common::schema::values::{self, Values};
-use omma_proto::internal::v1::RenameToken;
+use omma_proto_internal::v1::RenameToken;
 use prost::Message;
 
 /// The user-supplied data of an image, other than its regular attributes.

@@ -2,9 +2,9 @@
 
 use omma_client::Omma;
 use omma_client::proto::Collection;
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::Reason;
 use omma_common::ids::FieldId;
-use omma_common::schema::{FieldView, Schema};
 
 use crate::error::SyncError;
 use crate::observer::{Event, Observer};

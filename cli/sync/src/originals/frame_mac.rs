@@ -11,7 +11,7 @@ use std::path::Path;
 
 use omma_client::attributes::string;
 use omma_client::proto::{AttributeValue, Image};
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::FRAME_MAC;
 
 /// How much of a video the key depends on. These bytes are read for every playback request.

@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::{self, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
 use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
 use serde_json::Value;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::log_limit::{LogLimit, LogPermit};
+use omma_server::log_limit::{LogLimit, LogPermit};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -6,15 +6,15 @@
 //! Some values of the caller's own images describe other images. For example, a duplicate group is named after the ID
 //! of a member. Such values are *masked*: reads behave as if no image had them.
 
+use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::attribute_keys::ID_ATTRIBUTE;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::filter::{all_of, begins_with, exists};
 use omma_common::ids::FieldId;
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::v1 as pb;
 use omma_proto::v1::filter::Condition;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::retriever::Kind;
 
 use super::Namespace;
 

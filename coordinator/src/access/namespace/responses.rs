@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use omma_common::schema::Schema;
+use omma_cluster::schema::Schema;
 use omma_proto::v1 as pb;
 
 use super::Namespace;

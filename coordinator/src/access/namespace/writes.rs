@@ -2,11 +2,11 @@
 
 use std::any::Any;
 
+use omma_cluster::schema::values::decode_bounded;
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::ApiError;
-use omma_common::schema::values::decode_bounded;
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::RenameToken;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::RenameToken;
 
 use super::Namespace;
 
@@ -134,7 +134,7 @@ fn has_duplicate_state(rename_token: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
+    use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
     use prost::Message;
 
     use super::*;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
+use omma_cluster::schema;
 use omma_common::backup::unfinished_restore;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_BACKUP_ID_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
-use omma_common::schema;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as node, MetadataRejection};
 
 use crate::api::collections::define;
 use crate::api::rpc::propose::propose;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use omma_cluster::slot::SLOT_COUNT;
 use omma_common::backup::{MAX_KEYS_PER_READ, check_not_restoring};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::slot::SLOT_COUNT;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
 use prost::Message;
 
 use crate::access::Scope;

@@ -1,9 +1,9 @@
 //! Handlers that start an erasure of deleted data, and report its progress. Each shard node erases its own disk.
 
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{GetNodeStatusResponse, Node, RequestErasure};
 use omma_proto::v1::{self as pb, NodeState};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{GetNodeStatusResponse, Node, RequestErasure};
 
 use super::status::fetch_node_statuses;
 use crate::api::collections::map_upkeep;

@@ -6,8 +6,8 @@ mod group;
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_proto::internal::v1::Node;
 use omma_proto::v1::{ClusterHealth, HealthState, NodeState};
+use omma_proto_internal::v1::Node;
 
 use self::group::GroupFault;
 pub(super) use self::group::GroupHealth;

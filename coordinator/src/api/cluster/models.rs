@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use omma_cluster::model_files;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
-use omma_common::model_files;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as node, MetadataRejection};
 
 use crate::api::rpc::model_files::{node_addresses, send_to_node};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};

@@ -4,8 +4,8 @@
 use std::time::SystemTime;
 
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1::{Group, ReplicaMove, SlotMove, SlotState, StoredSlotMove};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{Group, ReplicaMove, SlotMove, SlotState, StoredSlotMove};
 use prost_types::Timestamp;
 
 use super::status::NodeStatuses;
@@ -166,7 +166,7 @@ fn estimate_times(
 mod tests {
     use std::time::Duration;
 
-    use omma_proto::internal::v1 as node;
+    use omma_proto_internal::v1 as node;
 
     use super::*;
 

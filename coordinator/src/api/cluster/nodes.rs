@@ -4,14 +4,12 @@
 
 use std::time::SystemTime;
 
+use omma_cluster::slot::SLOT_COUNT;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
-use omma_common::slot::SLOT_COUNT;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
-    IdempotencyKey, MetadataRejection, RemoveNode, SetGroups, SetMovesPaused, SetNodeState,
-};
 use omma_proto::v1::{self as pb, NodeState};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{IdempotencyKey, MetadataRejection, RemoveNode, SetGroups, SetMovesPaused, SetNodeState};
 
 use super::{moves, status};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
@@ -233,7 +231,7 @@ pub(crate) async fn list_moves(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1 as node;
+    use omma_proto_internal::v1 as node;
 
     use super::*;
 

@@ -4,8 +4,8 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_IDS;
-use omma_proto::internal::v1::{GetMetadataRequest, RunRecoveryRequest};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{GetMetadataRequest, RunRecoveryRequest};
 
 use crate::context::Context;
 use crate::validate;

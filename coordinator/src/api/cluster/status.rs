@@ -9,8 +9,8 @@ use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
 use omma_proto::v1::{Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus, SyncState};
+use omma_proto_internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
 
 use super::health::GroupHealth;
 use crate::cluster_map::map::slot_count;
@@ -227,7 +227,7 @@ pub(crate) fn with_statistics(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1 as node;
+    use omma_proto_internal::v1 as node;
 
     use super::*;
 

@@ -1,9 +1,9 @@
 //! Handlers for collection aliases. Changing an alias requires access to its name, and to its old and new collection.
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as node, MetadataRejection};
 
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::collection_error;

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
+use omma_cluster::schema::Schema;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_FIELDS;
 use omma_common::models::{is_embedding_model, uncropped_space};
-use omma_common::schema::{Schema, source};
-use omma_proto::internal::v1::FieldSource;
+use omma_common::source;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::FieldSource;
 
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;

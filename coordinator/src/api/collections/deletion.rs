@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 use futures::future::{join_all, try_join_all};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as node, MetadataRejection};
 
 use super::manage;
 use crate::access::Caller;

@@ -6,12 +6,12 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, decode, exists};
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::metadata_command::Command;
 
 use super::define::FieldResolver;
 use super::weights;

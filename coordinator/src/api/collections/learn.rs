@@ -3,9 +3,9 @@
 
 mod labels;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
-use omma_common::schema::FieldView;
 use omma_common::vector::to_bytes;
 use omma_learn::{Method, SelectedModel};
 use omma_proto::v1 as pb;

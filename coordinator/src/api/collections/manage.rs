@@ -5,9 +5,9 @@ use std::time::SystemTime;
 
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::metadata_command::Command;
 
 use super::{define, expiry, namespaces};
 use crate::api::cluster::status;

@@ -9,15 +9,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_cluster::duplicates::FileAttributesView;
+use omma_cluster::schema::{FieldView, values};
 use omma_common::backup::unfinished_restore;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::FileAttributesView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_IDS;
-use omma_common::schema::{FieldView, values};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{GroupImage, MetadataRejection, ReplaceMap};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{GroupImage, MetadataRejection, ReplaceMap};
 
 use super::stored_weights;
 use super::weights::sample;

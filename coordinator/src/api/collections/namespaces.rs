@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::FutureExt;
-use omma_common::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
+use omma_cluster::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, exists};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{StartDuplicates, UpdateCollection};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{StartDuplicates, UpdateCollection};
 
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
 
 use crate::cluster_map::Collection;
 use crate::context::Context;

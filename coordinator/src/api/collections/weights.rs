@@ -10,8 +10,9 @@ mod map;
 pub(super) mod sample;
 pub(super) mod stored_layout;
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::{FieldView, source};
+use omma_common::source;
 use omma_common::vector::to_bytes;
 use omma_proto::v1 as pb;
 

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::state;
+use omma_cluster::duplicates::state;
+use omma_cluster::schema::built_in::{DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::session::Session;
-use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_proto::v1::{self as pb, Decision};
+use omma_proto_internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 
 use super::kept_copies;
 use super::member::{self, StoredImage};

@@ -5,16 +5,16 @@
 
 use std::sync::Arc;
 
-use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE, MEMBER_KINDS_ATTRIBUTE, kind_name};
+use omma_cluster::duplicates::relation::is_copy;
+use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE, MEMBER_KINDS_ATTRIBUTE, kind_name};
+use omma_cluster::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_proto::attributes::{integer, string};
-use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{self as pb, DuplicateKind};
+use omma_proto_internal::v1::Origin;
 use prost::Message;
 
 use super::member::{self, StoredImage};

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::duplicates::state;
+use omma_cluster::duplicates::state;
 use omma_common::file_attributes::MISSING_FLAG;
-use omma_proto::internal::v1::DuplicateChange;
 use omma_proto::v1::Decision;
+use omma_proto_internal::v1::DuplicateChange;
 
 use super::member::StoredImage;
 
@@ -94,8 +94,8 @@ fn kept_copy_sort_key(candidate: &StoredImage, hidden_image: &StoredImage) -> im
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{DuplicateState, Membership};
     use omma_proto::v1::{DuplicateKind, Relation};
+    use omma_proto_internal::v1::{DuplicateState, Membership};
 
     use super::*;
 

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::{GroupImage, MatchImagesRequest};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{GroupImage, MatchImagesRequest};
 
 use super::page_size;
 use crate::access::Scope;

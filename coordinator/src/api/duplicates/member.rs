@@ -5,19 +5,19 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use omma_common::duplicates::namespaces::is_within_namespace;
-use omma_common::duplicates::state::{self, GROUP_ATTRIBUTE, MAX_UNEDITED_COPIES};
+use omma_cluster::duplicates::namespaces::is_within_namespace;
+use omma_cluster::duplicates::state::{self, GROUP_ATTRIBUTE, MAX_UNEDITED_COPIES};
+use omma_cluster::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES, LAST_RESERVED_ID};
+use omma_cluster::schema::values;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATE_GROUP_SIZE, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES, LAST_RESERVED_ID};
-use omma_common::schema::values;
 use omma_proto::attributes::string;
-use omma_proto::internal::v1::{DuplicateState, GroupImage};
 use omma_proto::v1::Decision;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto_internal::v1::{DuplicateState, GroupImage};
 use prost::Message;
 
 use crate::cluster_map::Collection;

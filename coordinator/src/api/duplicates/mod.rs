@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::StartDuplicates;
-use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::StartDuplicates;
+use omma_proto_internal::v1::metadata_command::Command;
 
 pub(crate) use self::decisions::decide;
 pub(crate) use self::groups::list;

@@ -8,7 +8,7 @@
 
 use std::collections::HashMap;
 
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 

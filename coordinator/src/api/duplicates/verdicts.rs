@@ -16,12 +16,12 @@ mod ties;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::relation::is_unedited_copy;
-use omma_common::duplicates::{FileAttributesView, FileQuality, metadata_item_count};
+use omma_cluster::duplicates::relation::is_unedited_copy;
+use omma_cluster::duplicates::{FileAttributesView, FileQuality, metadata_item_count};
 use omma_common::file_attributes::{FILE_SYSTEM_ID, MISSING_FLAG, SYMLINK_FLAG};
-use omma_proto::internal::v1::Membership;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason, Verdict};
+use omma_proto_internal::v1::Membership;
 
 use self::file_name::FileName;
 use super::member::StoredImage;

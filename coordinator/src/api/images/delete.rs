@@ -10,8 +10,8 @@ use std::sync::Arc;
 use futures::future::join_all;
 use omma_common::error::ApiError;
 use omma_common::session::Session;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
 
 use crate::access::may_have_taken_effect;
 use crate::api::rpc::request_id::WriteId;

@@ -8,17 +8,17 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use omma_common::duplicates::hidden::negates_hidden;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
+use omma_cluster::duplicates::hidden::negates_hidden;
+use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
+use omma_cluster::schema::Schema;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::{PAGE_TEXT, WARNINGS};
 use omma_common::filter::{all_of, exists, not};
 use omma_common::retry::Backoff;
-use omma_common::schema::Schema;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{AnnounceSchemaRequest, MatchingUpdate, StartDeletion, StartUpdate};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{AnnounceSchemaRequest, MatchingUpdate, StartDeletion, StartUpdate};
 use prost::Message;
 
 use crate::api::jobs;

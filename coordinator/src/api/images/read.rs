@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use omma_cluster::schema::image::ImageSelection;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_COUNTED_ATTRIBUTES, MAX_PAGE_BYTES};
-use omma_common::schema::image::ImageSelection;
-use omma_proto::internal::v1::{GetImagesRequest, GroupImage};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{GetImagesRequest, GroupImage};
 
 use crate::cluster_map::Collection;
 use crate::context::Context;

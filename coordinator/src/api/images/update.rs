@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
 
 use super::upsert::replay::replay_or_reject;
 use super::upsert::{ImageWrite, scatter_writes};

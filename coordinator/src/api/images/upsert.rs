@@ -13,13 +13,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use omma_cluster::schema::image::replay_record;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
-use omma_common::schema::image::replay_record;
 use omma_common::session::Session;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
+use omma_proto_internal::v1 as node;
 use prost::Message;
 
 use self::repeats::{BlockedIds, split_into_passes};

@@ -3,9 +3,9 @@
 use std::sync::{Arc, LazyLock};
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::source;
-use omma_common::tls::Dialer;
+use omma_common::source;
 use omma_proto::v1 as pb;
+use omma_server::rpc::PeerDialer;
 use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
@@ -66,7 +66,7 @@ where
 
 /// Returns a coordinator without shard nodes, so that handlers fail right after their validation.
 pub(crate) fn coordinator() -> Arc<Coordinator> {
-    let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default()));
+    let cluster = ClusterCache::new(vec![], NodePool::new(PeerDialer::default()));
     let authenticator = Authenticator::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
     let (_, shutdown) = omma_common::shutdown::channel();
     Arc::new(Coordinator::new(cluster, Limits::default(), authenticator, shutdown))

@@ -12,9 +12,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{GetMetadataRequest, IdempotencyKey, MetadataRejection, SavedResponse};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{GetMetadataRequest, IdempotencyKey, MetadataRejection, SavedResponse};
 use prost::{Message, Name};
 
 use super::propose::propose;

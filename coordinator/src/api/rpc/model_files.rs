@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODEL_CHUNK_BYTES;
-use omma_proto::internal::v1 as node;
-use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1 as node;
+use omma_proto_internal::v1::metadata_command::Command;
 
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;

@@ -2,10 +2,10 @@
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{self as node, IdempotencyKey, MetadataCommand, MetadataRejection, RememberRequest};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{self as node, IdempotencyKey, MetadataCommand, MetadataRejection, RememberRequest};
 
 use super::model_files;
 use super::rejections::{collection_error, generic_rejection_error};

@@ -4,7 +4,7 @@
 use omma_common::backup;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
-use omma_proto::internal::v1::MetadataRejection;
+use omma_proto_internal::v1::MetadataRejection;
 
 use crate::cluster_map::cache::unknown_collection;
 

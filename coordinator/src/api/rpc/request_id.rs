@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupRequestHeader, IdempotencyKey};
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{AttributeUpdate, NewImage};
+use omma_proto_internal::v1::{GroupRequestHeader, IdempotencyKey};
 use prost::{Message, Name};
 
 use crate::cluster_map::Collection;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::telemetry;
 use omma_proto::v1::{SearchResponse, SearchTimings};
+use omma_server::log_limit::{LogLimit, LogPermit};
 use parking_lot::Mutex;
 
 use self::summary::QuerySummary;

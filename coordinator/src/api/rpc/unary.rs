@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::{rpc_span, telemetry};
+use omma_server::log_limit::{LogLimit, LogPermit};
 use prost::Message;
 use tonic::{Request, Response};
 

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
+use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
 use omma_common::limits::{MAX_PAGE_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::vector;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, Knn, MetadataRejection, SubscriptionEntry};
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{self as node, Knn, MetadataRejection, SubscriptionEntry};
 use prost::Message;
 
 use crate::api::rpc::propose::{propose, refresh_cluster_map};

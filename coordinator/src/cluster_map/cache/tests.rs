@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use omma_common::tls::Dialer;
+use omma_server::rpc::PeerDialer;
 
 use super::*;
-use omma_proto::internal::v1 as node;
+use omma_proto_internal::v1 as node;
 
 #[tokio::test]
 async fn concurrent_callers_share_a_run() {
@@ -63,7 +63,7 @@ fn response(version: u64, cluster: &str) -> GetMetadataResponse {
 
 #[tokio::test]
 async fn older_maps_and_maps_of_other_clusters_are_ignored() {
-    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default()));
+    let cache = ClusterCache::new(vec![], NodePool::new(PeerDialer::default()));
     for (version, cluster, expected) in [(0, "", 0), (5, "a", 5), (4, "a", 5), (9, "b", 5), (6, "a", 6)] {
         cache.apply_metadata(response(version, cluster));
         assert_eq!(
@@ -76,7 +76,7 @@ async fn older_maps_and_maps_of_other_clusters_are_ignored() {
 
 #[tokio::test]
 async fn a_new_cluster_replaces_an_unreachable_one() {
-    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default()));
+    let cache = ClusterCache::new(vec![], NodePool::new(PeerDialer::default()));
     let hint = node::LeaderHint {
         group_id: 1,
         leader_node_id: 1,
@@ -120,13 +120,13 @@ fn a_coordinator_without_shard_nodes_is_not_ready() {
 
 #[tokio::test]
 async fn without_a_map_the_cluster_is_forming() {
-    let cache = ClusterCache::new(vec!["127.0.0.1:1".into()], NodePool::new(Dialer::default()));
+    let cache = ClusterCache::new(vec!["127.0.0.1:1".into()], NodePool::new(PeerDialer::default()));
     assert_eq!(cache.map().await.unwrap_err().reason, Reason::ClusterForming);
 }
 
 #[tokio::test]
 async fn a_recovery_is_accepted_at_once_and_its_lost_nodes_never() {
-    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default()));
+    let cache = ClusterCache::new(vec![], NodePool::new(PeerDialer::default()));
     assert!(cache.apply_metadata(response(50, "a")));
     assert!(cache.apply_metadata(response(2, "a.7")));
     assert_eq!(cache.nodes.generation().get(), 7);
@@ -140,7 +140,7 @@ async fn a_recovery_is_accepted_at_once_and_its_lost_nodes_never() {
 
 #[tokio::test]
 async fn a_pin_allows_only_its_cluster_and_later_recoveries_of_it() {
-    let cache = ClusterCache::new(vec![], NodePool::new(Dialer::default())).with_pinned_id(Some("a.7".into()));
+    let cache = ClusterCache::new(vec![], NodePool::new(PeerDialer::default())).with_pinned_id(Some("a.7".into()));
     for cluster_id in ["a", "a.8", "a.77", "b.7"] {
         assert!(!cache.apply_metadata(response(99, cluster_id)), "{cluster_id}");
     }

@@ -1,11 +1,11 @@
-use omma_common::tls::Dialer;
+use omma_server::rpc::PeerDialer;
 
 use super::*;
 use crate::error::LeaderAddress;
 use crate::node_client::NodePool;
 
 fn cluster() -> ClusterCache {
-    ClusterCache::new(vec![], NodePool::new(Dialer::default()))
+    ClusterCache::new(vec![], NodePool::new(PeerDialer::default()))
 }
 
 fn error(retry: RetryAction, reason: Reason) -> NodeRequestError {

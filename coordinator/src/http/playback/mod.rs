@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;

@@ -9,9 +9,9 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use omma_common::attribute_keys::{CountKey, value_key};
-use omma_proto::internal::v1::CountGroupResponse;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeCounts, AttributeValue, ValueCount};
+use omma_proto_internal::v1::CountGroupResponse;
 
 /// The maximum number of values that are counted again because they may overtake the leading ones.
 const MAX_CONTENDERS: usize = 1000;
@@ -174,7 +174,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use omma_proto::attributes::{float, integer};
-    use omma_proto::internal::v1::RarerValues;
+    use omma_proto_internal::v1::RarerValues;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
 

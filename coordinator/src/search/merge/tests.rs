@@ -1,7 +1,7 @@
 //! Compares the merge of any number of groups with one sorted list of all images.
 
 use omma_proto::attributes::strings;
-use omma_proto::internal::v1::Collapse;
+use omma_proto_internal::v1::Collapse;
 use proptest::prelude::*;
 
 use super::*;

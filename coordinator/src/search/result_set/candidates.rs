@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::state::{CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::duplicates::state::{CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::plan::previous_pages::split_fingerprints;
+use omma_cluster::plan::{Collapser, summary, value_fingerprints};
 use omma_common::error::ApiError;
-use omma_common::plan::previous_pages::split_fingerprints;
-use omma_common::plan::{Collapser, summary, value_fingerprints};
-use omma_proto::internal::v1::{Collapse, GroupHit};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts};
+use omma_proto_internal::v1::{Collapse, GroupHit};
 
 use super::facets::{self, MAX_FACET_BYTES};
 use super::summaries::{decoded_bytes, member_count};

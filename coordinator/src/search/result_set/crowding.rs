@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 use omma_common::error::ApiError;
 use omma_common::frames::VIDEO;
 use omma_common::ids::video_of;
-use omma_proto::internal::v1::{Collapse, GroupHit};
+use omma_proto_internal::v1::{Collapse, GroupHit};
 
 use crate::search::Plan;
 use crate::search::ranker::Ranker;

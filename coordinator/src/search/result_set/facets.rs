@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-use omma_common::attribute_order::{Direction, sort_value};
+use omma_cluster::attribute_order::{Direction, sort_value};
 use omma_proto::attributes::{boolean, float, integer, number, string, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts, FacetRange, FacetValue};

@@ -20,11 +20,11 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
+use omma_cluster::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, ids};
 use omma_common::limits::EXACT_ACCURACY;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, Summaries};
+use omma_proto_internal::v1::{GroupHit, GroupQuery, Summaries};
 use prost::Message;
 
 pub(super) use self::summaries::Overview;

@@ -4,14 +4,14 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Instant;
 
-use omma_common::duplicates::state::{CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::duplicates::state::{CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::plan::{filter_retriever, single_retriever_query};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, ids, is_in};
 use omma_common::limits::MAX_TOTAL;
-use omma_common::plan::{filter_retriever, single_retriever_query};
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, Summaries};
 use omma_proto::v1::FacetCounts;
+use omma_proto_internal::v1::{GroupHit, GroupQuery, Summaries};
 
 use super::candidates::{Candidates, CopySet, CountRules, HiddenCopies, kept_copy_key};
 use super::{base_query, prepend_verified_hits};

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::attribute_order::{Direction, sort_value};
+use omma_cluster::attribute_order::{Direction, sort_value};
+use omma_cluster::plan::previous_pages::PreviousPageIds;
+use omma_cluster::plan::{Collapser, summary};
 use omma_common::error::ApiError;
-use omma_common::plan::previous_pages::PreviousPageIds;
-use omma_common::plan::{Collapser, summary};
-use omma_proto::internal::v1::{Collapse, GroupHit, PreviousPages};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts, OrderBy, Total};
+use omma_proto_internal::v1::{Collapse, GroupHit, PreviousPages};
 use prost::Message;
 
 use super::facets::{self, MAX_FACET_BYTES};
@@ -195,7 +195,7 @@ pub(super) fn decoded_bytes(value: &AttributeValue) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use omma_common::plan::previous_pages::fingerprint;
+    use omma_cluster::plan::previous_pages::fingerprint;
     use omma_proto::attributes::{float, integer, numbers};
 
     use super::*;

@@ -1,9 +1,9 @@
 //! Selects diverse hits from a larger set of candidates, by maximal marginal relevance (MMR).
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_K;
-use omma_common::schema::FieldView;
-use omma_proto::internal::v1::GroupHit;
+use omma_proto_internal::v1::GroupHit;
 
 use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};

@@ -1,7 +1,7 @@
 //! Drops the hits that are hidden duplicates.
 //!
 //! When duplicates are hidden, one image (the kept copy) stays visible. Each other copy is marked as hidden, and refers
-//! to the kept copy by its content key, a hash of its content. See [`omma_common::duplicates::hidden`].
+//! to the kept copy by its content key, a hash of its content. See [`omma_cluster::duplicates::hidden`].
 //!
 //! A marked hit is only dropped if the same search can find its kept copy. The kept copy must pass the filter, have an
 //! embedding to compare, and match every keyword that a marked copy matches. Otherwise, the marked hit is an orphan,
@@ -16,17 +16,17 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use omma_common::duplicates::hidden::{OrphanedKeys, mentions_hidden};
-use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::duplicates::hidden::{OrphanedKeys, mentions_hidden};
+use omma_cluster::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::plan::summary;
+use omma_cluster::schema::built_in::DUPLICATES;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, is_in};
 use omma_common::ids::FieldId;
-use omma_common::plan::summary;
-use omma_common::schema::built_in::DUPLICATES;
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, Filter};
+use omma_proto_internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
 
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
 

@@ -4,7 +4,7 @@
 //! calibration ([`ScoreScale`]). A hit is geometrically verified if a comparison of pixels found the query image in it.
 
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::ScoreScale;
+use omma_proto_internal::v1::ScoreScale;
 
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
 use crate::search::relevance::score_for_relevance;

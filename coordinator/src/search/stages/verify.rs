@@ -8,12 +8,12 @@ use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use bytes::Bytes;
+use omma_cluster::plan::fusion;
+use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::error::ApiError;
-use omma_common::plan::fusion;
-use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::topk::compare_by_rank;
-use omma_proto::internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, SignalInput};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, SignalInput};
 
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use omma_common::error::{Reason, reason_of};
-use omma_common::serve::{ConnectionLimits, Security, listen};
-use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, channel};
 use omma_integration_tests::cluster::Cluster;
-use omma_proto::internal::v1::DiscoverRequest;
-use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_proto_internal::v1::DiscoverRequest;
+use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
+use omma_server::serve::{ConnectionLimits, Security, listen};
+use omma_server::tls::PeerRole;
 use tokio::net::TcpListener;
 
 /// The example key of RFC 7517, A.1.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use omma_client::CollectionChanges;
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_common::error::Reason;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::v1::{BackupImage, BackupValue};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{ListOptions, Omma};
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::values::encode_attributes;
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_DIMENSION};
-use omma_common::schema::values::encode_attributes;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed};
 use omma_proto::v1::attribute_value::Kind;

@@ -1,7 +1,7 @@
 //! Corrupts stored data in a way that the store's checksums cannot detect.
 
 use anyhow::{Context, Result, ensure};
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto_internal::v1::StoredCollection;
 use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
 use prost::Message;

@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use omma_client::proto::{DuplicateKind, JobState, NewImage};
 use omma_client::{Omma, image_from_content};
-use omma_common::slot::{SLOT_COUNT, slot_of};
+use omma_cluster::slot::{SLOT_COUNT, slot_of};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, jpeg};
 

@@ -194,9 +194,9 @@ async fn an_encoder_node_gets_all_models_from_a_secured_cluster() -> Result<()> 
     cluster.wait_until("it runs both models", TIMEOUT, has_both).await?;
 
     let channel = cluster.secrets()?.peer_channel("encoder", cluster.shard_address(0)?)?;
-    let mut node = omma_proto::internal::v1::shard_service_client::ShardServiceClient::new(channel);
+    let mut node = omma_proto_internal::v1::shard_service_client::ShardServiceClient::new(channel);
     let result = node
-        .get_images(omma_proto::internal::v1::GetImagesRequest::default())
+        .get_images(omma_proto_internal::v1::GetImagesRequest::default())
         .await
         .map(drop);
     assert_eq!(

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail, ensure};
 use futures::TryStreamExt;
 use omma_client::{IngestOptions, ListOptions, Omma, ReadOptions, SearchOptions, query};
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::*;

@@ -8,7 +8,7 @@ use omma_client::{
     ListOptions, Omma, SearchOptions, attribute_update, attributes, embedding_update, filter, image_from_embedding,
     query,
 };
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::{DecideDuplicatesRequest, Field, Filter, Query, RecommendRequest, VectorSpace};
 use rand::RngExt;

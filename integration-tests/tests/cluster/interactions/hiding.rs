@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, filter, image_from_embedding, query};
-use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE};
+use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE};
 use omma_integration_tests::admin;
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, SearchOptions};
-use omma_common::schema::Schema;
+use omma_cluster::schema::Schema;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::models;
 use omma_proto::v1::{DecideDuplicatesRequest, JobState, ListEventsRequest, NewImage, Query, SearchResponse};

@@ -1,7 +1,7 @@
 //! Decisions about duplicates follow the files that `omma index` finds renamed.
 
 use anyhow::{Result, ensure};
-use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::images::{png, scene};
 
 use crate::home::Home;

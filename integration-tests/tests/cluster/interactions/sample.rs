@@ -5,7 +5,7 @@ use bytes::Bytes;
 use image::imageops::crop_imm;
 use omma_client::attributes::string;
 use omma_client::{CollectionChanges, CollectionOptions, Omma, image_from_content, with_embedding};
-use omma_common::schema::source;
+use omma_common::source;
 use omma_common::{boxes, vector};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::images::{draw, jpeg, scene};

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use omma_common::tls::issue::CertificateAuthority;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
 use omma_integration_tests::watchdog::Watchdog;
+use omma_server::tls::issue::CertificateAuthority;
 use omma_test_support::{repository, skip};
 use serde_json::Value;
 use tokio::net::TcpStream;

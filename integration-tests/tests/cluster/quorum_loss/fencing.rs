@@ -1,12 +1,12 @@
 //! Lost nodes that return cannot affect the recovered cluster or its clients.
 
-use omma_common::generation::Generation;
+use omma_cluster::generation::Generation;
 use omma_integration_tests::client::channel;
 use omma_integration_tests::network::{Link, Party};
 use omma_integration_tests::replicas::observe_node;
-use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
-use omma_proto::internal::v1::{AppendRequest, RaftVote};
 use omma_proto::v1::{Consistency, GetClusterStatusRequest, GetImageRequest, SessionToken};
+use omma_proto_internal::v1::raft_service_client::RaftServiceClient;
+use omma_proto_internal::v1::{AppendRequest, RaftVote};
 use tonic::Code;
 
 use super::*;

@@ -1,10 +1,10 @@
 //! The surviving shard replicas are newer than the surviving metadata.
 
-use omma_common::schema::group_request_header;
+use omma_cluster::schema::group_request_header;
 use omma_integration_tests::client::{by_vector, channel, ids};
-use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{GroupRequestHeader, UpsertImagesRequest};
 use omma_proto::v1::{Collection, Embedding, Field, NewImage};
+use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto_internal::v1::{GroupRequestHeader, UpsertImagesRequest};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use omma_common::duplicates::relation::invert_transform;
+use omma_cluster::duplicates::relation::invert_transform;
 use omma_decode::{DecodeRequest, catch_panic};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Worker;

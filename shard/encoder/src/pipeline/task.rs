@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use omma_cluster::embeddings::Embeddings;
 use omma_common::boxes;
 use omma_common::deadline::Deadline;
-use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry::ParentSpan;
 use omma_common::vector::{InvalidVector, normalize};

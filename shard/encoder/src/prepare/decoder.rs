@@ -13,10 +13,10 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::limits::MAX_REGIONS;
-use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_decode::{DecodeError, DecodeRequest, DecodedImage, FileMetadata, catch_panic, load_libheif};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Failure, Sandbox, Task, Worker};
+use omma_server::log_limit::{LogLimit, LogPermit};
 use serde::{Deserialize, Serialize};
 
 use super::crop_mode::{CropMode, Rectangle, View, is_blank, shorter_side};

@@ -8,7 +8,7 @@ mod bit_slices;
 use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
-use omma_common::plan::boosts::{Curve, to_seconds};
+use omma_cluster::plan::boosts::{Curve, to_seconds};
 use omma_proto::v1::Boost;
 use roaring::RoaringBitmap;
 

@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 
-use omma_common::attribute_order::{from_sortable_bits, to_sortable_bits};
+use omma_cluster::attribute_order::{from_sortable_bits, to_sortable_bits};
 use roaring::RoaringBitmap;
 
 use super::bounds::Float;

@@ -8,8 +8,8 @@ mod sorted_page;
 use std::collections::{BinaryHeap, HashMap};
 use std::ops::ControlFlow;
 
+use omma_cluster::attribute_order::{Direction, LAST_SORT_VALUE, Sortable, string_prefix_sort_value};
 use omma_common::attribute_keys::StringDigest;
-use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, Sortable, string_prefix_sort_value};
 use omma_common::limits::MAX_PREFIX_BYTES;
 use roaring::RoaringBitmap;
 
@@ -52,7 +52,7 @@ impl InsertionPosition {
 /// A sort order by attribute.
 #[derive(Debug, Clone, Copy)]
 pub struct Order<'a> {
-    /// The attribute to sort by, as defined in [`omma_common::attribute_order`]. Empty lists come last, and records
+    /// The attribute to sort by, as defined in [`omma_cluster::attribute_order`]. Empty lists come last, and records
     /// without the attribute are omitted.
     ///
     /// [`INSERTION_TIME_ATTRIBUTE`] sorts by insertion time, which an image keeps when it is replaced or moves to
@@ -105,7 +105,7 @@ impl AttributeIndex {
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let mut page = PageBuilder::new(self, options);
         for row in page.selected_rows {
-            page.offer(&omma_common::slot::shuffle_key(self.ids.get(row)), row);
+            page.offer(&omma_cluster::slot::shuffle_key(self.ids.get(row)), row);
         }
         page.finish()
     }

@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::io::{Read, Write};
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{StoredAttributes, StoredColumn, StoredPosting, StoredText};
+use omma_proto_internal::v1::{StoredAttributes, StoredColumn, StoredPosting, StoredText};
 use omma_text::FieldNorm;
 use parking_lot::RwLock;
 use prost::Message;

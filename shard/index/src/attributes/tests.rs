@@ -242,7 +242,7 @@ proptest! {
 
 #[test]
 fn an_index_of_an_earlier_format_is_rejected() {
-    use omma_proto::internal::v1::StoredAttributes;
+    use omma_proto_internal::v1::StoredAttributes;
     use prost::Message;
     let stored = StoredAttributes {
         format: 1,

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;

@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use omma_common::ids::FieldId;
 use omma_common::retry::Backoff;
 use omma_index::QuerySample;
-use omma_proto::internal::v1::Metadata;
+use omma_proto_internal::v1::Metadata;
 
 use self::prompts::PromptEmbeddings;
 use self::source::SampleSource;

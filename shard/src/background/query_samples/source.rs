@@ -4,11 +4,11 @@
 
 use std::fmt;
 
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::FieldId;
 use omma_common::models::strip_uncropped_suffix;
-use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::Weights;
+use omma_proto_internal::v1::Metadata;
 
 use crate::metadata::deletion::stored_collections;
 
@@ -71,7 +71,7 @@ pub(super) fn find_field(metadata: &Metadata, uid: u64, field: FieldId) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::source::{CLIENT_SUPPLIED, MODEL, PROJECTION, REGIONS};
+    use omma_common::source::{CLIENT_SUPPLIED, MODEL, PROJECTION, REGIONS};
     use omma_common::vector;
     use omma_proto::v1::{Collection, Field, VectorSpace};
 

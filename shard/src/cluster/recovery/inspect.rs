@@ -3,7 +3,7 @@
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{InspectNodeRequest, InspectNodeResponse, InspectedReplica, Metadata};
+use omma_proto_internal::v1::{InspectNodeRequest, InspectNodeResponse, InspectedReplica, Metadata};
 
 use crate::cluster::Cluster;
 use crate::cluster::observe::observe_replica;

@@ -22,11 +22,11 @@ use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_proto::internal::v1::recovery_service_client::RecoveryServiceClient;
-use omma_proto::internal::v1::{InspectNodeRequest, InspectNodeResponse, Node, RunRecoveryRequest};
 use omma_proto::v1::{
     GroupRecovery, RecoverClusterRequest, RecoverClusterResponse, RecoveryAction, RecoveryNode, RecoveryState,
 };
+use omma_proto_internal::v1::recovery_service_client::RecoveryServiceClient;
+use omma_proto_internal::v1::{InspectNodeRequest, InspectNodeResponse, Node, RunRecoveryRequest};
 use tonic::Status;
 
 pub(crate) use self::inspect::inspect_node;

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::ids::GroupId;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
-use omma_proto::internal::v1::{GroupContent, Metadata, ResetSlots, SlotMove, SlotRange, SlotState, StoredSlots};
+use omma_proto_internal::v1::{GroupContent, Metadata, ResetSlots, SlotMove, SlotRange, SlotState, StoredSlots};
 
 use crate::images::slots::{slot_ranges, slot_set};
 
@@ -156,7 +156,7 @@ pub(super) fn plan(metadata: &Metadata, contents: &BTreeMap<GroupId, GroupConten
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{Group, SlotOwnership, StoredSlotMove};
+    use omma_proto_internal::v1::{Group, SlotOwnership, StoredSlotMove};
 
     use super::*;
 

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
+use omma_cluster::generation::{append_generation, descends_from};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::generation::{append_generation, descends_from};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     CompleteRecovery, Fence, GroupContent, InspectNodeRequest, MetadataCommand, ProposeMetadataRequest,
     RaiseFenceRequest, ResetGroupSlotsRequest,
 };
-use omma_proto::v1::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction};
 use tonic::Status;
 
 use super::survey::Survey;

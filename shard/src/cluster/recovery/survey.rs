@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use omma_common::generation::{append_generation, descends_from, generation_of};
+use omma_cluster::generation::{append_generation, descends_from, generation_of};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::{
+use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
+use omma_proto_internal::v1::{
     ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
     RaftMembership, RaftNode,
 };
-use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
 
 use crate::cluster::fence::are_on_same_branch;
 use crate::metadata::recovery::INDEX_GAP;

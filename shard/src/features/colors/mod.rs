@@ -1,8 +1,8 @@
 //! The names of the colors in the center of an image. A text query that names a color favors the images that have it.
 
+use omma_cluster::schema::built_in::COLORS_NAME;
+use omma_cluster::schema::{FieldView, values};
 use omma_common::filter::{all_of, any_of, exists, is_in, not};
-use omma_common::schema::built_in::COLORS_NAME;
-use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::{string, strings};
 use omma_proto::v1::Filter;
 

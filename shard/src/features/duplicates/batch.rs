@@ -11,14 +11,14 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures::future::try_join_all;
-use omma_common::duplicates::{FileQuality, state};
+use omma_cluster::duplicates::{FileQuality, state};
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
+use omma_cluster::schema::values;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, namespace_prefix};
 use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
-use omma_common::schema::values;
-use omma_proto::internal::v1::{DuplicateChange, GroupImage as StoredImage};
 use omma_proto::v1::Relation;
+use omma_proto_internal::v1::{DuplicateChange, GroupImage as StoredImage};
 use prost::Message;
 
 use super::components::BatchPlan;

@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
+use omma_cluster::duplicates::state;
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
+use omma_cluster::schema::values::Values;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::state;
 use omma_common::error::ApiError;
 use omma_common::ids::namespace_prefix;
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
-use omma_common::schema::values::Values;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, UpsertRecord};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, UpsertRecord};
 use prost::Message;
 
 use crate::group::state_machine::StateError;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::duplicates::namespaces::content_key;
+use omma_cluster::duplicates::namespaces::content_key;
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use prost::Message;
 

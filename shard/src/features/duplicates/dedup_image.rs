@@ -4,16 +4,16 @@
 //! are different photos that may look the same, and must not be treated as copies.
 
 use bytes::Bytes;
-use omma_common::duplicates::FileAttributesView;
-use omma_common::duplicates::relation::{is_copy, reversed};
-use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
+use omma_cluster::duplicates::FileAttributesView;
+use omma_cluster::duplicates::relation::{is_copy, reversed};
+use omma_cluster::duplicates::state::HAS_MATCHES_ATTRIBUTE;
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::values::{self, Values};
 use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
 use omma_common::ids::{FieldId, namespace_prefix};
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
-use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1::{DuplicateKind, Relation};
+use omma_proto_internal::v1::GroupImage;
 
 /// Photos taken up to this many seconds apart are separate shots of a burst, no matter how similar they look. Photos
 /// that the same camera took at different times are always separate shots.

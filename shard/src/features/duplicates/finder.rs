@@ -11,21 +11,21 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
+use omma_cluster::duplicates::relation::{can_share_group, identical, is_copy};
+use omma_cluster::duplicates::state::HAS_MATCHES_ATTRIBUTE;
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
-use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, begins_with, exists, not};
 use omma_common::ids::{FieldId, are_frames_of_one_video, namespace_prefix, video_of};
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
-use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
 use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonFailed, ComparisonResult};
-use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, Filter, SkipReason};
+use omma_proto_internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 
 use super::dedup_image::{ContentHash, DedupImage, directed_relation};
 use crate::cluster::remote_collection::{RemoteCollection, Requester};

@@ -13,12 +13,12 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
-use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::{can_share_group, identical, is_copy, is_unedited_copy, reversed};
+use omma_cluster::duplicates::FileQuality;
+use omma_cluster::duplicates::relation::{can_share_group, identical, is_copy, is_unedited_copy, reversed};
 use omma_common::ids::{are_frames_of_one_video, parse_frame_id, video_of};
 use omma_common::limits::MAX_DUPLICATE_GROUP_SIZE;
-use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
+use omma_proto_internal::v1::{DuplicateState, Matches};
 
 use super::dedup_image::{ContentHash, directed_relation};
 use super::quality_signals::QualitySignals;

@@ -2,19 +2,19 @@
 //!
 //! A duplicate that a user has hidden refers to its *kept copy*, the image that is shown instead. The reference is a
 //! *content key*, a 64-bit hash of the kept copy's content. A read hides the duplicate only if the same read can find
-//! the kept copy. [`omma_common::duplicates::hidden`] combines the responses of all shard groups.
+//! the kept copy. [`omma_cluster::duplicates::hidden`] combines the responses of all shard groups.
 
 use std::collections::BTreeSet;
 
-use omma_common::duplicates::namespaces::is_namespaced_key;
-use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::duplicates::namespaces::is_namespaced_key;
+use omma_cluster::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::schema::built_in::DUPLICATES;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::filter::{all_of, equals, exists};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::DUPLICATES;
 use omma_index::attributes::{AttributeIndex, Selection};
 use omma_proto::attributes::boolean;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupRequestHeader, KeywordQuery,
 };
 

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::namespaces;
-use omma_common::duplicates::state::MAX_UNEDITED_COPIES;
-use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
+use omma_cluster::duplicates::namespaces;
+use omma_cluster::duplicates::state::MAX_UNEDITED_COPIES;
 use omma_proto::v1::{Decision, DuplicateKind};
+use omma_proto_internal::v1::{DuplicateChange, Match, Membership};
 
 use super::grouping::{Graph, MatchedImage, sorted_pair};
 
@@ -188,7 +188,7 @@ fn build_memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Op
 
 #[cfg(test)]
 mod tests {
-    use omma_common::duplicates::relation::identical;
+    use omma_cluster::duplicates::relation::identical;
     use omma_proto::v1::Relation;
 
     use super::*;

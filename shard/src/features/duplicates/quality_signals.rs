@@ -3,8 +3,8 @@
 
 use std::cmp::Reverse;
 
-use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::is_unedited_copy;
+use omma_cluster::duplicates::FileQuality;
+use omma_cluster::duplicates::relation::is_unedited_copy;
 use omma_proto::v1::{DuplicateKind, Relation};
 
 /// An edited copy normally ranks below the unedited image. This penalty is waived if the copy has more than this many

@@ -10,10 +10,10 @@
 use std::mem::take;
 
 use bytes::Bytes;
-use omma_common::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
+use omma_cluster::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, exists};
-use omma_proto::internal::v1::{Group, ListGroupRequest};
+use omma_proto_internal::v1::{Group, ListGroupRequest};
 
 use super::DuplicateFinder;
 use super::batch::{GROUPING_FIELDS, PAGE_SIZE, RegroupBatch, load_matched_images, read_last_page};

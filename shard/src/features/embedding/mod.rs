@@ -1,7 +1,8 @@
 //! Embeds the whole image with a model. A very wide or tall image also gets embeddings of several crops, called views.
 
-use omma_common::schema::{FieldView, source};
-use omma_proto::internal::v1::ImageParts;
+use omma_cluster::schema::FieldView;
+use omma_common::source;
+use omma_proto_internal::v1::ImageParts;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 

@@ -1,9 +1,9 @@
 //! Computes an image's file attributes, such as its format and capture time. The attributes that the decoder extracts
 //! from the image file are merged with the attributes that clients supply.
 
+use omma_cluster::schema::FieldView;
+use omma_cluster::schema::file_value::StoredFileAttributes;
 use omma_common::file_attributes::FROM_INDEXER;
-use omma_common::schema::FieldView;
-use omma_common::schema::file_value::StoredFileAttributes;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 

@@ -6,9 +6,10 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_PCA_DIMENSION;
-use omma_common::schema::{FieldView, source};
+use omma_common::source;
 use omma_index::dot;
 use omma_proto::attributes::{float, string};
 use omma_proto::v1::{FieldKind, MapSettings};

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
+use omma_cluster::schema::{FieldView, stored, values};
 use omma_common::filter::exists;
 use omma_common::limits::MAX_ID_BYTES;
-use omma_common::schema::{FieldView, stored, values};
 use omma_proto::attributes::{float, integer, string};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, FieldKind};

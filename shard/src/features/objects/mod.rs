@@ -1,10 +1,11 @@
-//! Detects objects in an image. [`omma_common::objects`] defines how they are stored.
+//! Detects objects in an image. [`omma_cluster::objects`] defines how they are stored.
 
+use omma_cluster::objects;
+use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
-use omma_common::objects;
-use omma_common::schema::{FieldView, source};
-use omma_proto::internal::v1::EncodeImageRequest;
+use omma_common::source;
 use omma_proto::v1::{DetectedObject, FieldKind};
+use omma_proto_internal::v1::EncodeImageRequest;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 

@@ -2,12 +2,12 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
+use omma_cluster::schema::built_in::FILE_ATTRIBUTES;
+use omma_cluster::schema::values::RecognizedText;
+use omma_cluster::schema::{FieldView, values};
 use omma_common::attribute_keys::string_values;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{Attributes, HAS_RASTER_CONTENT, PAGE_TEXT, WARNINGS};
-use omma_common::schema::built_in::FILE_ATTRIBUTES;
-use omma_common::schema::values::RecognizedText;
-use omma_common::schema::{FieldView, values};
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};

@@ -2,15 +2,15 @@
 //! model. The model only runs on a sample of them, which [`crate::inference::sampling`] chooses.
 
 use bytes::Bytes;
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::values::Values;
+use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::models::is_uncropped_space;
-use omma_common::schema::values::Values;
-use omma_common::schema::{FieldView, Schema};
 use omma_encoder::is_single_color;
 use omma_index::dot;
-use omma_proto::internal::v1::ImageParts;
+use omma_proto_internal::v1::ImageParts;
 use tokio::sync::OwnedMutexGuard;
 
 use super::RecordBuilder;

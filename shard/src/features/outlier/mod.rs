@@ -1,6 +1,6 @@
 //! Scores outliers by their mean cosine distance to their nearest neighbors (Angiulli and Pizzuti, 2002).
 
-use omma_common::schema::{FieldView, values};
+use omma_cluster::schema::{FieldView, values};
 use omma_proto::attributes::float;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};

@@ -3,9 +3,10 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::{FieldView, source};
+use omma_common::source;
 use omma_common::vector;
 use omma_index::dot;
 use omma_proto::v1::Weights;

@@ -1,8 +1,9 @@
 //! Embeds regions of an image: the boxes that the client supplied, or else the detected objects, or else a grid.
 
+use omma_cluster::schema::FieldView;
 use omma_common::limits::MAX_BOXES;
-use omma_common::schema::{FieldView, source};
-use omma_proto::internal::v1::ImageParts;
+use omma_common::source;
+use omma_proto_internal::v1::ImageParts;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use super::objects;

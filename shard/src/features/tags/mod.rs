@@ -2,7 +2,8 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
-use omma_common::schema::{FieldView, source, values};
+use omma_cluster::schema::{FieldView, values};
+use omma_common::source;
 use omma_proto::attributes::strings;
 use omma_proto::v1::FieldKind;
 

@@ -1,7 +1,7 @@
 //! A small JPEG version of the image. Omma does not store original files, so it uses the thumbnail whenever it needs
 //! pixels later: to compute a newly added field, or to verify that two images are duplicates.
 
-use omma_common::schema::FieldView;
+use omma_cluster::schema::FieldView;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 

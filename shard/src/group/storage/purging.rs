@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::DiskSpaceLevel;
+use omma_proto_internal::v1::DiskSpaceLevel;
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicUsize;
 
 use omma_common::error::Reason;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use tokio::sync::mpsc;
 
 use crate::disk_space::DiskSpace;

@@ -1,6 +1,6 @@
 //! Forcing a quorum after the majority is lost.
 
-use omma_proto::internal::v1::{ForceQuorumRequest, NodeSet, RaftLogId, RaftMembership, RaftNode};
+use omma_proto_internal::v1::{ForceQuorumRequest, NodeSet, RaftLogId, RaftMembership, RaftNode};
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorageExt;
 

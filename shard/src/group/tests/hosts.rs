@@ -7,9 +7,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1 as proto;
-use omma_proto::internal::v1::install_snapshot_request::Message;
-use omma_proto::internal::v1::raft_service_server::RaftService;
+use omma_proto_internal::v1 as proto;
+use omma_proto_internal::v1::install_snapshot_request::Message;
+use omma_proto_internal::v1::raft_service_server::RaftService;
 use tokio::task::JoinSet;
 use tonic::Code;
 

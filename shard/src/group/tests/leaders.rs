@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use proto::change_members_request::Change;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1 as proto;
+use omma_proto_internal::v1 as proto;
 use proto::change_members_request::Change;
 
 use super::memory_state::MemoryState;

@@ -17,9 +17,9 @@ use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
-use omma_proto::internal::v1::{NodeSet, RaftNode, VoteRequest, VoteResponse};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::raft_service_server::{RaftService, RaftServiceServer};
+use omma_proto_internal::v1::{NodeSet, RaftNode, VoteRequest, VoteResponse};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 

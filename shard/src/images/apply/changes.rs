@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     ImageCommand, ImageOutcome, ImageRejection, StoredCollection, StoredOutcome, SubscriptionKey,
 };
 use prost::Message;

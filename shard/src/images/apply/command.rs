@@ -4,9 +4,9 @@
 //! *slots*, which are assigned to shard groups.
 
 use bytes::Bytes;
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_cluster::slot::slot_of;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     DeleteRecords, ImageCommand, ImageOutcome, ImageRejection, UpsertMode, UpsertRecord, UpsertRecords,
 };
 use prost::Message;
@@ -171,7 +171,7 @@ pub(in crate::images) fn rejection_outcome(reason: ImageRejection) -> ImageOutco
 
 #[cfg(test)]
 mod tests {
-    use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+    use omma_cluster::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 
     use super::*;
     use crate::images::tests::support::{FIRST, one_vector, upsert_in};

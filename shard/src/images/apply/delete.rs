@@ -2,9 +2,9 @@
 //!
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema};
+use omma_cluster::slot::slot_of;
 use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema};
 
 use super::changes::PendingChanges;
 use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};

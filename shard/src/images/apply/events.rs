@@ -5,7 +5,7 @@
 //! *event log* for each group that produced events for it, ordered by an increasing integer *key*. The log's *head* is
 //! a special entry, at key 0, that records the key of the last event that was removed.
 
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     DeleteEvents, EventPosition, ImageOutcome, ImageRejection, ImportEvents, StoredEvent, SubscriptionKey,
 };
 

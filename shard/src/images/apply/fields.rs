@@ -4,14 +4,14 @@
 //! of that field. A value is *filterable* if the attribute index covers it. The *version* of a value is the position in
 //! the Raft log of the write that stored it. Image IDs hash to *slots*, which resharding moves between shard groups.
 
+use omma_cluster::schema::stored;
+use omma_cluster::schema::values::Values;
+use omma_cluster::slot::slot_of;
 use omma_common::ids::FieldId;
-use omma_common::schema::stored;
-use omma_common::schema::values::Values;
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{
+use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::{
     ComputedValue, ImageOutcome, ImageRejection, SetFields, StoredSchema, UpsertMode, UpsertRecord,
 };
-use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
 use super::command::rejection_outcome;

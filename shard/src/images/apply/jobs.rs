@@ -4,11 +4,11 @@
 //! newest job that the group knows. A job skips the images that have reached its ID, so it takes effect at most once on
 //! an image, and never on one that was written after it.
 
-use omma_proto::internal::v1::{
+use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::{
     AttributeLimits, ImageOutcome, ImportedJobs, JobCount, JobWrite, RecordDetails, RecordProblem, StoredRecord,
     UpsertRecord,
 };
-use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
 use super::upsert::WriteResult;

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{ChangedDocuments, DigestAtIndex};
+use omma_proto_internal::v1::{ChangedDocuments, DigestAtIndex};
 
 use self::changes::PendingChanges;
 use super::indexes::changes::IndexChange;

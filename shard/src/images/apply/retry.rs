@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordDetails, StoredOutcome};
 use omma_proto::v1::{DuplicatesOfImage, WriteEffect};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{ImageOutcome, ImageRejection, RecordDetails, StoredOutcome};
 use prost::Message;
 
 use super::command::{MAX_RECORDS_PER_COMMAND, decode_outcome, rejection_outcome};
@@ -221,7 +221,7 @@ pub(super) fn delete_outcome(effects: Vec<Effect>) -> ImageOutcome {
 mod tests {
     use std::ops::ControlFlow::{Break, Continue};
 
-    use omma_proto::internal::v1::DeleteRecords;
+    use omma_proto_internal::v1::DeleteRecords;
 
     use super::*;
 

@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{
+use omma_cluster::slot::slot_of;
+use omma_proto_internal::v1::{
     AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, ResetSlots, SlotState, StoredOutcome,
 };
 

@@ -5,14 +5,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{AttributeUpdate, WriteEffect};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     AttributeLimits, DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRejection, StoredValue, UpsertMode,
     UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{AttributeUpdate, WriteEffect};
 use prost::Message;
 
 use super::command::encode;

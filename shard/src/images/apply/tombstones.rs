@@ -1,8 +1,8 @@
 //! Creates, restores and expires tombstones, which remember the external (client-assigned) versions of deleted images,
 //! and what remains of [absent images](crate::images::store::absent).
 
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{AbsentImage, DeleteRecords, ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
+use omma_cluster::slot::slot_of;
+use omma_proto_internal::v1::{AbsentImage, DeleteRecords, ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
 
 use super::changes::PendingChanges;
 use super::writer::CollectionWriter;

@@ -12,18 +12,18 @@
 //! written image that matches it.
 
 use bytes::Bytes;
+use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_cluster::schema::image::micros_to_timestamp;
+use omma_cluster::schema::inheritance::{dropped_fields, image_after_write};
+use omma_cluster::schema::update::apply_update;
+use omma_cluster::schema::{stored, values, warnings};
+use omma_cluster::slot::slot_of;
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
-use omma_common::schema::image::micros_to_timestamp;
-use omma_common::schema::inheritance::{dropped_fields, image_after_write};
-use omma_common::schema::update::apply_update;
-use omma_common::schema::{stored, values, warnings};
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
+use omma_proto_internal::v1::{
     AttributeLimits, EventPosition, ImageOutcome, ImageRejection, KeptEntries, RecordDetails, RecordProblem,
     StoredEvent, StoredField, StoredRecord, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
 use super::changes::PendingChanges;
 use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};

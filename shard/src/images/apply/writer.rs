@@ -9,11 +9,11 @@
 
 use std::collections::HashSet;
 
+use omma_cluster::schema::stored;
+use omma_cluster::schema::values::{self, Values};
+use omma_cluster::slot::slot_of;
 use omma_common::ids::FieldId;
-use omma_common::schema::stored;
-use omma_common::schema::values::{self, Values};
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{SlotState, StoredCollection, StoredRecord, StoredValue, SubscriptionKey};
+use omma_proto_internal::v1::{SlotState, StoredCollection, StoredRecord, StoredValue, SubscriptionKey};
 use prost::Message;
 
 use crate::format::with_checksum;

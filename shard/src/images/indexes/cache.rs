@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_common::ids::FieldId;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;

@@ -10,12 +10,12 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
 use omma_index::attributes::AttributeIndex;
-use omma_proto::internal::v1::{StoredRecord, StoredValue};
+use omma_proto_internal::v1::{StoredRecord, StoredValue};
 use parking_lot::RwLockReadGuard;
 use prost::Message;
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use omma_common::ids::FieldId;
 use omma_index::SealedSegment;
-use omma_proto::internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
+use omma_proto_internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
 
 use super::checkpoint_segments::{SEGMENTS_DIR, StoredSegments};
 use super::checkpoint_store::{self, PartReader};

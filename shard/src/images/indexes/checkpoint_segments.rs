@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use omma_index::SealedSegment;
-use omma_proto::internal::v1::{CheckpointFiles, CheckpointSegment};
+use omma_proto_internal::v1::{CheckpointFiles, CheckpointSegment};
 
 use super::checkpoint::{self, UID_RADIX, numbered_folders, remove_folder, sync_folder};
 use super::checkpoint_store::{self, PartReader};
@@ -104,7 +104,7 @@ mod tests {
     use std::ops::Range;
 
     use omma_index::{IndexConfig, IndexError, LiveIndex, MaintenanceContext};
-    use omma_proto::internal::v1::StoredCollection;
+    use omma_proto_internal::v1::StoredCollection;
     use rand::SeedableRng;
     use rand::rngs::StdRng;
 

@@ -13,7 +13,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
-use omma_proto::internal::v1::{CheckpointFiles, SmallFile};
+use omma_proto_internal::v1::{CheckpointFiles, SmallFile};
 use sled::InlineArray;
 use xxhash_rust::xxh3::Xxh3;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use omma_common::ids::FieldId;
 use omma_index::attributes::{AttributeIndex, InsertionPosition};
 use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
-use omma_proto::internal::v1::{StoredCollection, StoredRecord};
+use omma_proto_internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::{Mutex, RwLock};
 
 use super::changes::DeferredBatch;

@@ -1,11 +1,11 @@
 //! The configuration of a replica's indexes and their maintenance.
 
+use omma_cluster::schema::stored::has_embeddings;
 use omma_common::cpu::core_count;
 use omma_common::ids::FieldId;
-use omma_common::schema::stored::has_embeddings;
 use omma_index::{IndexConfig, IndexKind};
-use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::{IndexType, Quantization};
+use omma_proto_internal::v1::StoredCollection;
 
 use super::cache::RecordCache;
 use super::query_samples::QuerySamples;

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use omma_common::limits::DEFAULT_TARGET_RECALL;
-use omma_proto::internal::v1::Metadata;
+use omma_proto_internal::v1::Metadata;
 use parking_lot::RwLock;
 
 /// The target recall of each collection that sets one, by UID. Clones share the same state.

@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
 use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, LiveIndex};

@@ -115,8 +115,8 @@ fn spawn_compaction(data: &Arc<ReplicaData>, permit: CompactionPermit) {
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::image_command::Command;
-    use omma_proto::internal::v1::{DeleteRecords, DropRecords};
+    use omma_proto_internal::v1::image_command::Command;
+    use omma_proto_internal::v1::{DeleteRecords, DropRecords};
     use rand::SeedableRng;
     use rand::rngs::StdRng;
 

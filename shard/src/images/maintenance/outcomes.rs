@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering;
 
-use omma_proto::internal::v1::StoredOutcome;
+use omma_proto_internal::v1::StoredOutcome;
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::decode_outcome;

@@ -1,17 +1,17 @@
 //! Reads [absent images](crate::images::store::absent), and finds those that must be forgotten or updated.
 
+use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_cluster::schema::inheritance::ImageBeforeWrite;
+use omma_cluster::schema::stored;
+use omma_cluster::schema::update::apply_update;
+use omma_cluster::schema::values::{self, Values};
+use omma_cluster::slot::{SlotSet, slot_of};
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
-use omma_common::schema::inheritance::ImageBeforeWrite;
-use omma_common::schema::stored;
-use omma_common::schema::update::apply_update;
-use omma_common::schema::values::{self, Values};
-use omma_common::slot::{SlotSet, slot_of};
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, StoredRecord, Tombstone, UpsertRecord};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{Absence, AttributeUpdate, Filter};
+use omma_proto_internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, StoredRecord, Tombstone, UpsertRecord};
 use prost::Message;
 
 use super::snapshot::ReadSnapshot;

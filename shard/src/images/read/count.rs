@@ -6,15 +6,15 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::stored;
+use omma_cluster::slot::{SlotSet, slot_of};
 use omma_common::attribute_keys::CountKey;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::stored;
-use omma_common::slot::{SlotSet, slot_of};
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, FacetValue};
 use omma_proto::attributes::string;
-use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, RarerValues, StoredRecord, ValueKeys};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
+use omma_proto_internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, RarerValues, StoredRecord, ValueKeys};
 use prost::Message;
 
 use super::snapshot::ReadSnapshot;

@@ -8,8 +8,8 @@
 
 use std::sync::atomic::Ordering;
 
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecord, UpsertRecords};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecord, UpsertRecords};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::{command, retry};

@@ -6,7 +6,7 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
 

@@ -4,13 +4,13 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
+use omma_cluster::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
+use omma_cluster::schema::values::Values;
+use omma_cluster::slot::slot_of;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
-use omma_common::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
-use omma_common::schema::values::Values;
-use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord, StoredSchema};
 use omma_proto::v1::Absence;
+use omma_proto_internal::v1::{GroupImage, Origin, StoredRecord, StoredSchema};
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;

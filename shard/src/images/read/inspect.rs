@@ -1,7 +1,7 @@
 //! Reports what a replica holds, for a recovery from quorum loss.
 
-use omma_common::slot::{SLOT_COUNT, slot_of};
-use omma_proto::internal::v1::GroupContent;
+use omma_cluster::slot::{SLOT_COUNT, slot_of};
+use omma_proto_internal::v1::GroupContent;
 
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;

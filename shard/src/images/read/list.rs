@@ -5,12 +5,12 @@
 
 use std::ops::Bound;
 
+use omma_cluster::slot::SlotSet;
 use omma_common::ids::FieldId;
-use omma_common::slot::SlotSet;
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
-use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage, StoredSchema};
 use omma_proto::v1::{Filter, ImageOrder};
+use omma_proto_internal::v1::{ListGroupResponse as Page, ListedImage, StoredSchema};
 use prost::Message;
 
 use super::snapshot::{FilterEvaluator, ReadSnapshot};

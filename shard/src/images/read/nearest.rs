@@ -9,8 +9,8 @@
 
 use std::sync::Arc;
 
+use omma_cluster::plan::fusion::Score;
 use omma_common::ids::FieldId;
-use omma_common::plan::fusion::Score;
 use omma_common::topk::TopK;
 use omma_index::{AllowList, Candidate, Collector, SearchOptions, SearchWork, Threshold};
 

@@ -9,13 +9,13 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::plan::fusion::Score;
 use omma_common::ids::FieldId;
-use omma_common::plan::fusion::Score;
 use omma_common::topk::Ranked;
 use omma_index::attributes::Selection;
 use omma_index::{SearchOptions, dot};
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto_internal::v1::StoredCollection;
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;

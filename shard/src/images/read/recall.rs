@@ -10,8 +10,8 @@ use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, SearchOptions};
-use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::Filter;
+use omma_proto_internal::v1::GroupHit;
 
 use super::neighbors::{KnnQuery, SearchScope, best_embedding_score};
 use crate::group::state_machine::StateError;

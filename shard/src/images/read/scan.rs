@@ -4,8 +4,8 @@
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
 use bytes::Bytes;
+use omma_cluster::slot::{SlotSet, slot_of};
 use omma_common::ids::FieldId;
-use omma_common::slot::{SlotSet, slot_of};
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;

@@ -8,15 +8,15 @@
 //! without a thumbnail also counts as skipped, because duplicates are verified by comparing thumbnails.
 
 use bytes::Bytes;
-use omma_common::duplicates::state::SKIP_REASON_ATTRIBUTE;
+use omma_cluster::duplicates::state::SKIP_REASON_ATTRIBUTE;
+use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, THUMBNAIL};
+use omma_cluster::slot::SlotSet;
 use omma_common::filter::{all_of, equals, exists, not};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{DUPLICATE_MATCHES, THUMBNAIL};
-use omma_common::slot::SlotSet;
 use omma_index::AllowList;
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::SkipReason;
+use omma_proto_internal::v1::{ListGroupResponse as Page, ListedImage};
 
 use super::list::{ListOptions, load_page};
 use super::scan::{BackfillScan, MAX_SCAN_BYTES, ScanResult};

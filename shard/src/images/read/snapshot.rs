@@ -10,14 +10,14 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use omma_cluster::schema::values::Values;
+use omma_cluster::slot::{SlotSet, slot_of};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::values::Values;
-use omma_common::slot::{SlotSet, slot_of};
 use omma_index::SearchWork;
 use omma_index::attributes::{AttributeIndex, Boosts, KeyLookup, Selection};
-use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use omma_proto::v1::{Boost, Filter};
+use omma_proto_internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::Mutex;
 
 use crate::group::state_machine::StateError;

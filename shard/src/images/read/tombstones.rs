@@ -1,6 +1,6 @@
 //! Reads that concern external (client-assigned) versions, and the tombstones that remember them for deleted images.
 
-use omma_proto::internal::v1::ExpireTombstones;
+use omma_proto_internal::v1::ExpireTombstones;
 
 use super::snapshot::ReadSnapshot;
 use crate::group::state_machine::StateError;

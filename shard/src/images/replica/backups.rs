@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto_internal::v1::StoredCollection;
 use parking_lot::Mutex;
 
 use crate::group::state_machine::StateError;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto_internal::v1::StoredCollection;
 use parking_lot::RwLock;
 
 use crate::images::indexes::collection::Indexes;

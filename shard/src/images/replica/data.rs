@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{StoredCollection, StoredSlots};
+use omma_proto_internal::v1::{StoredCollection, StoredSlots};
 use parking_lot::Mutex;
 
 use super::collections::Collections;

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use omma_proto::internal::v1::DigestAtIndex;
+use omma_proto_internal::v1::DigestAtIndex;
 
 /// A replica records its digest at every log index that is a multiple of this interval.
 const DIGEST_INTERVAL: u64 = 64;

@@ -8,12 +8,12 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use omma_cluster::schema::stored::filterable_field_ids;
+use omma_cluster::schema::values;
 use omma_common::ids::FieldId;
-use omma_common::schema::stored::filterable_field_ids;
-use omma_common::schema::values;
 use omma_index::MaintenanceContext;
 use omma_index::attributes::AttributeIndex;
-use omma_proto::internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
+use omma_proto_internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
 
 use super::data::ReplicaData;
 use crate::format::{damaged, read_message, read_u64};

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::FieldId;
 use omma_index::attributes::AttributeIndex;
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto_internal::v1::StoredCollection;
 use parking_lot::RwLockWriteGuard;
 
 use super::data::{ReplicaData, RetiredValues};

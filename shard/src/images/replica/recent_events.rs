@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use omma_proto::internal::v1::{PollEventsResponse, SubscriptionKey};
+use omma_proto_internal::v1::{PollEventsResponse, SubscriptionKey};
 
 /// Maximum number of tracked subscriptions. When it is exceeded, all entries are discarded. Deleted subscriptions are
 /// never removed individually, so they make up most of the entries by then.

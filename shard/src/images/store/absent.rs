@@ -8,12 +8,12 @@
 //! backups.
 
 use bytes::Bytes;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::file_value::StoredFileAttributes;
-use omma_common::schema::inheritance::{ImageChange, is_inherited};
-use omma_common::schema::stored;
-use omma_common::schema::values::{self, Values};
-use omma_proto::internal::v1::{AbsentImage, StoredSchema};
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::file_value::StoredFileAttributes;
+use omma_cluster::schema::inheritance::{ImageChange, is_inherited};
+use omma_cluster::schema::stored;
+use omma_cluster::schema::values::{self, Values};
+use omma_proto_internal::v1::{AbsentImage, StoredSchema};
 
 use super::documents::Document;
 use super::etag;

@@ -10,7 +10,7 @@ use std::num::Wrapping;
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::{StoredEvent, StoredJobs, StoredRecord, StoredValue, Tombstone};
+use omma_proto_internal::v1::{StoredEvent, StoredJobs, StoredRecord, StoredValue, Tombstone};
 use prost::Message;
 
 use super::keys::DocId;

@@ -9,13 +9,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::schema::inheritance::ImageBeforeWrite;
+use omma_cluster::schema::stored;
+use omma_cluster::schema::values::{self, Values};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::inheritance::ImageBeforeWrite;
-use omma_common::schema::stored;
-use omma_common::schema::values::{self, Values};
-use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredSchema, StoredValue, UpsertMode, UpsertRecord};
+use omma_proto_internal::v1::{StoredCollection, StoredRecord, StoredSchema, StoredValue, UpsertMode, UpsertRecord};
 use prost::encoding::decode_varint;
 
 use super::keys::{self, DocId, Version};

@@ -3,9 +3,9 @@
 //! An etag covers only what the client sent, not what the cluster computed from it. It therefore stays the same across
 //! resharding, backup and restore, and recomputation of the image's embeddings.
 
-use omma_common::schema::stored::is_client_supplied;
-use omma_common::schema::values::Values;
-use omma_proto::internal::v1::StoredSchema;
+use omma_cluster::schema::stored::is_client_supplied;
+use omma_cluster::schema::values::Values;
+use omma_proto_internal::v1::StoredSchema;
 
 /// Length of an etag in hexadecimal digits.
 const ETAG_HEX_DIGITS: usize = 32;

@@ -7,7 +7,7 @@
 //! Key 0 is reserved for the log's *head*, a header entry that records the last event that was removed from the log.
 //! The head exists only after events have been removed.
 
-use omma_proto::internal::v1::{EventPosition, StoredCollection, StoredEvent};
+use omma_proto_internal::v1::{EventPosition, StoredCollection, StoredEvent};
 use prost::Message;
 
 use super::{digest, keys};

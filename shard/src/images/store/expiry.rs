@@ -3,14 +3,14 @@
 //! Reads hide expired images, using the time in the request. The leader later proposes ordinary deletes for them, so
 //! applying a command never depends on a replica's clock.
 
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values::{self, Values};
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values::{self, Values};
 use omma_index::attributes::matches;
-use omma_proto::internal::v1::GroupRequestHeader;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::Upper;
 use omma_proto::v1::{AttributeValue, Filter, RangeCondition};
+use omma_proto_internal::v1::GroupRequestHeader;
 use prost_types::Timestamp;
 
 /// The rule that decides which images of a collection have expired.

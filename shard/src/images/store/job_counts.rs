@@ -4,7 +4,7 @@
 //! own counter for each job, and counters only grow (a grow-only counter CRDT). Copies of them can therefore travel
 //! with slot moves and progress reports, and be merged in any order and any number of times.
 
-use omma_proto::internal::v1::JobCount;
+use omma_proto_internal::v1::JobCount;
 
 fn is_same_counter(a: &JobCount, b: &JobCount) -> bool {
     a.job_id == b.job_id && a.group_id == b.group_id

@@ -27,7 +27,7 @@
 //! | `d` | move ID, uid, version | ID of an image that was changed or removed while its slot was being exported |
 
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::EventPosition;
+use omma_proto_internal::v1::EventPosition;
 
 use crate::format::{damaged, read_u64};
 use crate::group::state_machine::StateError;

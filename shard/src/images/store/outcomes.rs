@@ -5,7 +5,7 @@
 //! than the retry window, the leader proposes a command to forget them. All replicas therefore stop using an outcome at
 //! the same log index, even though each one deletes it from its key-value table at a different time.
 
-use omma_proto::internal::v1::StoredOutcome;
+use omma_proto_internal::v1::StoredOutcome;
 
 use super::keys;
 use crate::broken;

@@ -21,8 +21,8 @@
 //!
 //! Steps that are repeated or out of order are rejected.
 
-use omma_common::slot::{SLOT_COUNT, SlotSet};
-use omma_proto::internal::v1::{
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
+use omma_proto_internal::v1::{
     AdvanceSlotMove, ResetSlots, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove,
     StoredSlots,
 };

@@ -9,7 +9,7 @@
 //! A tombstone may also hold an [absent image](super::absent). Such tombstones have their own range of keys, because
 //! they are kept for another length of time.
 
-use omma_proto::internal::v1::{StoredCollection, StoredSchema, Tombstone, UpsertMode, UpsertRecord};
+use omma_proto_internal::v1::{StoredCollection, StoredSchema, Tombstone, UpsertMode, UpsertRecord};
 use prost::Message;
 
 use super::documents::DocumentReader;

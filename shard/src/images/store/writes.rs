@@ -6,9 +6,9 @@
 //!
 //! A *digest* is a sum of hashes, which replicas compare to detect divergence. Removing an item subtracts its hash.
 
+use omma_cluster::schema::stored;
 use omma_common::ids::FieldId;
-use omma_common::schema::stored;
-use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredValue};
+use omma_proto_internal::v1::{StoredCollection, StoredRecord, StoredValue};
 use prost::encoding::encode_varint;
 
 use super::digest;

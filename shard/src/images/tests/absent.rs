@@ -1,13 +1,13 @@
 //! Tests what one replica remembers of missing and expired images.
 
+use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_cluster::slot::{SlotSet, slot_of};
 use omma_common::file_attributes::FROM_INDEXER;
 use omma_common::filter::parse;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
-use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::attributes::{boolean, integer};
-use omma_proto::internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, UpsertRecord};
 use omma_proto::v1::WriteEffect::{Created, Stale, Unspecified};
 use omma_proto::v1::{Absence, AttributeUpdate};
+use omma_proto_internal::v1::{AttributeLimits, ExpireTombstones, GroupImage, UpsertRecord};
 
 use super::external_versions::Fixture;
 use super::support::{attributes_value, with_attributes};

@@ -3,8 +3,8 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use bytes::Bytes;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, GroupQuery};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, GroupQuery};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;

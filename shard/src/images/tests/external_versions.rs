@@ -1,8 +1,8 @@
 //! Tests external versions and tombstones in one replica. `slots_simulation` covers snapshots and slot moves.
 
-use omma_proto::internal::v1::{ImageRejection, KeptEntries, UpsertMode, UpsertRecord};
 use omma_proto::v1::AttributeUpdate;
 use omma_proto::v1::WriteEffect::{Created, Stale, Unchanged, Unspecified, Updated};
+use omma_proto_internal::v1::{ImageRejection, KeptEntries, UpsertMode, UpsertRecord};
 use rand::seq::SliceRandom;
 
 use super::support::header;

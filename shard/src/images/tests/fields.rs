@@ -4,12 +4,12 @@
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups. The *table* is the
 //! keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values;
+use omma_cluster::slot::SLOT_COUNT;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
-use omma_common::slot::SLOT_COUNT;
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::{
     AdvanceSlotMove, ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StoredSchema,
     UpsertMode, UpsertRecord,
 };

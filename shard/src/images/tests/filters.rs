@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use omma_common::schema::values;
+use omma_cluster::schema::values;
 use omma_common::topk::compare_by_rank;
 use omma_index::attributes::matches;
 use omma_index::dot;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, UpsertRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, UpsertRecords};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -4,9 +4,9 @@
 
 use std::ops::Range;
 
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, StoredSchema, UpsertRecords};
 use omma_proto::v1::{Filter, Quantization};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, StoredSchema, UpsertRecords};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tempfile::TempDir;

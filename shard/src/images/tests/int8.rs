@@ -1,8 +1,8 @@
 //! Tests the recall of int8 scalar quantization with rescoring, for several distributions of embedding values.
 
 use omma_common::vector::normalize;
-use omma_proto::internal::v1::StoredSchema;
 use omma_proto::v1::Quantization;
+use omma_proto_internal::v1::StoredSchema;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -1,14 +1,14 @@
 //! Tests how replicas apply and count the commands of jobs, across repetitions, snapshots and slot moves.
 
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
-use omma_common::slot::SLOT_COUNT;
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values;
+use omma_cluster::slot::SLOT_COUNT;
 use omma_proto::attributes::integer;
-use omma_proto::internal::v1::{
+use omma_proto::v1::AttributeUpdate;
+use omma_proto_internal::v1::{
     AdvanceSlotMove, AttributeLimits, ImageCommand, ImageRejection, JobWrite, SlotAction, SlotCursor, SlotRange,
     UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::AttributeUpdate;
 use prost::Message;
 
 use super::*;

@@ -7,17 +7,17 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use omma_cluster::attribute_order::{Direction, LAST_SORT_VALUE, sort_value};
+use omma_cluster::plan::Collapser;
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::attribute_keys::{members, value_key};
-use omma_common::attribute_order::{Direction, LAST_SORT_VALUE, sort_value};
-use omma_common::plan::Collapser;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_common::topk::compare_by_rank;
 use omma_index::attributes::matches;
 use omma_index::dot;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{Collapse, GroupQuery};
 use omma_proto::v1::{Filter, ImageOrder};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{Collapse, GroupQuery};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -190,7 +190,7 @@ fn check_collapse(history: &mut History, state: &ImageState, filter: &Filter, na
     let mut values = Collapser::new(max_hits);
     all.retain(|(_, id)| {
         !excluded.contains(id)
-            && values.try_admit_in_shard(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
+            && values.try_admit_in_shard(&omma_cluster::plan::value_fingerprints(history.model[*id].1.get(name)))
     });
 
     let grouping = Collapse {

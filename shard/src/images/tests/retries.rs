@@ -2,7 +2,7 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use omma_proto::internal::v1::ForgetOutcomes;
+use omma_proto_internal::v1::ForgetOutcomes;
 
 use super::*;
 

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use omma_index::Quantization;
-use omma_proto::internal::v1::DeleteRecords;
-use omma_proto::internal::v1::image_command::Command;
+use omma_proto_internal::v1::DeleteRecords;
+use omma_proto_internal::v1::image_command::Command;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -19,10 +19,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use group::Group;
-use omma_common::slot::{SLOT_COUNT, SlotSet, slot_of};
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::*;
+use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_of};
 use omma_proto::v1::WriteEffect;
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::*;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

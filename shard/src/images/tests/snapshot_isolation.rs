@@ -1,8 +1,8 @@
 //! Tests snapshot isolation: a read is unaffected by entries that are applied while it runs.
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_common::filter::parse;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_proto::internal::v1::UpsertRecord;
+use omma_proto_internal::v1::UpsertRecord;
 
 use super::filters::numbered;
 use super::support::{SUPPLIED, attributes_value, delete, embedding_value, nearest, schema, update, with_attributes};

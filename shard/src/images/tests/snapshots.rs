@@ -6,8 +6,8 @@ use std::fs::File;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use omma_proto::internal::v1::DeleteRecords;
-use omma_proto::internal::v1::image_command::Command;
+use omma_proto_internal::v1::DeleteRecords;
+use omma_proto_internal::v1::image_command::Command;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 

@@ -1,18 +1,19 @@
 //! Schemas, commands and queries for tests of the state machine.
 
 use bytes::Bytes;
-use omma_common::embeddings::Embeddings;
+use omma_cluster::embeddings::Embeddings;
+use omma_cluster::plan;
+use omma_cluster::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID};
+use omma_cluster::schema::{stored, values};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::plan;
-use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID};
-use omma_common::schema::{source, stored, values};
+use omma_common::source;
 use omma_common::vector::to_bytes;
-use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{Field, FieldKind, Filter, VectorSpace};
+use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{
     DeleteRecords, GroupHit, GroupQuery, GroupRequestHeader, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
-use omma_proto::v1::{Field, FieldKind, Filter, VectorSpace};
 
 use super::{DIMENSION, UID};
 use crate::group::state_machine::StateError;

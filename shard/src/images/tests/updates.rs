@@ -4,11 +4,11 @@
 
 use std::ops::Range;
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values;
 use omma_common::filter::parse;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
 use omma_proto::attributes::float;
-use omma_proto::internal::v1::{ComputedValue, SetFields, StoredSchema};
+use omma_proto_internal::v1::{ComputedValue, SetFields, StoredSchema};
 
 use super::filters::numbered;
 use super::support::{SECOND, SHARPNESS, attributes_value, delete, embedding_value, schema, update, with_attributes};

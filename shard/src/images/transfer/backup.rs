@@ -8,15 +8,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use omma_cluster::schema::Schema;
+use omma_cluster::schema::image::micros_to_timestamp;
+use omma_cluster::schema::values::Values;
 use omma_common::backup::image_digest;
 use omma_common::ids::FieldId;
-use omma_common::schema::Schema;
-use omma_common::schema::image::micros_to_timestamp;
-use omma_common::schema::values::Values;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{BackupImage, BackupValue};
+use omma_proto_internal::v1::{
     BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord, Tombstone,
 };
-use omma_proto::v1::{BackupImage, BackupValue};
 use prost::Message;
 
 use super::entries::{Entry, read_entry, scan_entries};
@@ -269,8 +269,8 @@ fn backup_values(values: Values, names: &BTreeMap<FieldId, String>) -> Vec<Backu
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use omma_proto::internal::v1::DeleteRecords;
-    use omma_proto::internal::v1::image_command::Command;
+    use omma_proto_internal::v1::DeleteRecords;
+    use omma_proto_internal::v1::image_command::Command;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 
@@ -447,7 +447,7 @@ mod tests {
             read_all(&state, &backup_snapshots[0], 10),
             Err(StateError::BackupExpired)
         ));
-        apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
+        apply(&state, 3, Command::Drop(omma_proto_internal::v1::DropRecords {}));
         assert!(matches!(begin(&state), Err(StateError::CollectionDropped)));
     }
 

@@ -1,7 +1,7 @@
 //! Scans the documents (stored images) and the tombstones of a collection together, in the order of the Raft log.
 
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::Tombstone;
+use omma_proto_internal::v1::Tombstone;
 
 use crate::group::state_machine::StateError;
 use crate::images::Document;

@@ -15,8 +15,8 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use omma_common::slot::{SlotSet, slot_of};
-use omma_proto::internal::v1::{
+use omma_cluster::slot::{SlotSet, slot_of};
+use omma_proto_internal::v1::{
     ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, UpsertRecord,
 };
 use prost::Message;

@@ -12,7 +12,7 @@
 //!
 //! [`crate::images::slots`] lists the state that results from each action.
 
-use omma_proto::internal::v1::{AdvanceSlotMoveResponse, SlotAction, SlotCursor, SlotMove, SlotState};
+use omma_proto_internal::v1::{AdvanceSlotMoveResponse, SlotAction, SlotCursor, SlotMove, SlotState};
 
 /// One of the two groups in a slot move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +108,7 @@ pub(crate) fn next_action(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::StoredSlotMove;
+    use omma_proto_internal::v1::StoredSlotMove;
 
     /// The report of a group that entered `state` at `step_index`, and has imported up to the source's log `index`.
     fn report(state: SlotState, step_index: u64, index: u64) -> AdvanceSlotMoveResponse {

@@ -18,10 +18,10 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
+use omma_cluster::schema::values;
 use omma_common::ids::FieldId;
-use omma_common::schema::values;
-use omma_proto::internal::v1::snapshot_item::Item;
-use omma_proto::internal::v1::{
+use omma_proto_internal::v1::snapshot_item::Item;
+use omma_proto_internal::v1::{
     EventPosition, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
     SnapshotTombstone, StoredCollection, StoredValue,
 };

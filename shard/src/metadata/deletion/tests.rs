@@ -1,6 +1,6 @@
 use omma_common::filter;
-use omma_proto::internal::v1::{StartDeletion, SubscriptionEntry};
 use omma_proto::v1::{JobState, Model, VectorSpace, Weights};
+use omma_proto_internal::v1::{StartDeletion, SubscriptionEntry};
 
 use super::*;
 use crate::metadata::{fields, quotas, testing};

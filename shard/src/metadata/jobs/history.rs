@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use omma_common::tenant;
-use omma_proto::internal::v1::{JobEntry, Metadata};
+use omma_cluster::tenant;
+use omma_proto_internal::v1::{JobEntry, Metadata};
 
 use super::queue::job_with_duplicate_cursors;
 use super::{finds_duplicates, has_ended};

@@ -8,8 +8,8 @@
 
 use std::collections::HashMap;
 
-use omma_proto::internal::v1::{JobEntry, JobProgress, Metadata};
 use omma_proto::v1::JobState;
+use omma_proto_internal::v1::{JobEntry, JobProgress, Metadata};
 
 use super::{finds_duplicates, has_ended, has_filter};
 

@@ -1,12 +1,10 @@
 mod order;
 
-use omma_common::schema::source;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{
-    AddField, DeleteCollection, DeleteModel, DropField, RemoveCollection, UpdateCollection,
-};
+use omma_common::source;
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{AddField, DeleteCollection, DeleteModel, DropField, RemoveCollection, UpdateCollection};
 
 use super::history::MAX_ENDED_JOBS;
 use super::*;
@@ -217,7 +215,7 @@ fn the_counts_of_groups_may_be_reported_late_twice_and_after_the_end() {
     cluster.set_job_state(job_id, JobState::Cancelled).unwrap();
 
     for (group_id, done_count, total) in [(1, 5, 5), (1, 5, 5), (2, 3, 8), (1, 2, 8), (1, 9, 12)] {
-        let count = omma_proto::internal::v1::JobCount {
+        let count = omma_proto_internal::v1::JobCount {
             job_id,
             group_id,
             done_count,

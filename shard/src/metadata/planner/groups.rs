@@ -6,9 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::ids::GroupId;
-use omma_common::slot::{SLOT_COUNT, SlotSet};
-use omma_proto::internal::v1::{Group, Metadata, SlotRange};
+use omma_proto_internal::v1::{Group, Metadata, SlotRange};
 
 use super::spread::Placement;
 use super::{ClusterView, Step};

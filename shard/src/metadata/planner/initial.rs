@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::slot::SLOT_COUNT;
-use omma_proto::internal::v1::{Group, Node, SlotRange};
+use omma_cluster::slot::SLOT_COUNT;
+use omma_proto_internal::v1::{Group, Node, SlotRange};
 
 use super::spread::{Placement, better_preferred_leader};
 

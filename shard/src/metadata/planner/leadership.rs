@@ -1,8 +1,8 @@
 //! Plans leadership transfers: away from nodes that reject writes, and back to each group's preferred leader.
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::{DiskSpaceLevel, Group};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::{DiskSpaceLevel, Group};
 
 use super::{ClusterView, GroupView, Step};
 

@@ -5,8 +5,8 @@
 //! becomes necessary again, and the group completes its membership change. The delayed command then removes the move
 //! from the map, which still lists the old replica.
 
-use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;
+use omma_proto_internal::v1::Group;
 
 use super::{ClusterView, MAX_CONCURRENT_MOVES, Step};
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
     use crate::metadata::planner::{GroupView, move_step};
     use omma_common::ids::NodeId;
-    use omma_proto::internal::v1::{Metadata, Node, ReplicaMove};
+    use omma_proto_internal::v1::{Metadata, Node, ReplicaMove};
 
     /// Returns the results of `plan_repair` and `plan_move_step` for a group with these voters. The cluster has five
     /// nodes, and the map places the group on nodes 1, 2 and 3.

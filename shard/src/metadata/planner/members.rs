@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::{Node, NodeSet, RaftNode};
 use omma_proto::v1::{MoveReason, NodeState};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::{Node, NodeSet, RaftNode};
 
 use super::initial::{metadata_voter_count, spread_over_zones};
 use super::{ClusterView, GroupView, Health, Step};
@@ -94,7 +94,7 @@ mod tests {
 
     use super::*;
     use crate::metadata::planner::NodeView;
-    use omma_proto::internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
+    use omma_proto_internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
 
     /// Returns the next step for three voters, of which two are being drained and the third has `third_node_health`.
     fn next_step(third_node_health: Health) -> Option<Step> {

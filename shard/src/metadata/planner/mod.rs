@@ -31,13 +31,13 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::{MoveReason, NodeState};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     AddGroup, BeginMove, BeginSlotMove, ChangeMembersRequest, DiskSpaceLevel, EndMove, Metadata, Node, PreferLeader,
     RaiseFeatureLevel, RemoveNode, ReplicaMove, RetireGroup, SetNodeState, SlotRange,
 };
-use omma_proto::v1::{MoveReason, NodeState};
 
 pub(crate) use initial::{initial_metadata_voters, initial_placement};
 

@@ -2,9 +2,9 @@
 //! on the target node.
 
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::{Group, NodeSet, RaftNode, ReplicaMove};
 use omma_proto::v1::MoveReason;
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::{Group, NodeSet, RaftNode, ReplicaMove};
 
 use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
     use crate::metadata::planner::NodeView;
-    use omma_proto::internal::v1::{DiskSpaceLevel, Metadata, Node};
+    use omma_proto_internal::v1::{DiskSpaceLevel, Metadata, Node};
 
     /// The next step while the replica of the leader, node 1, moves to node 4. All members are caught up.
     fn next_step(replicas: &[NodeId], eligible_leaders: &[NodeId]) -> Option<Step> {

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1::{Group, Node};
 use omma_proto::v1::MoveReason;
+use omma_proto_internal::v1::{Group, Node};
 
 use super::{ClusterView, GroupView, Health, MAX_CONCURRENT_MOVES, Step};
 use crate::metadata::nodes::is_active;

@@ -1,8 +1,8 @@
 //! Raises the cluster's feature level once all nodes support a higher one. The feature level is a cluster-wide version
 //! number that enables new behavior after a rolling upgrade.
 
-use omma_proto::internal::v1::Node;
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::Node;
 
 use super::{ClusterView, Health, Step};
 
@@ -29,7 +29,7 @@ pub(super) fn plan_upgrade(view: &ClusterView) -> Option<Step> {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use omma_proto::internal::v1::{DiskSpaceLevel, Metadata};
+    use omma_proto_internal::v1::{DiskSpaceLevel, Metadata};
 
     use super::*;
     use crate::metadata::planner::NodeView;

@@ -1,9 +1,9 @@
 use omma_common::filter;
 use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_BYTES};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{DeleteCollection, RestoreCollection, SetAlias};
 use omma_proto::v1::Subscription;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{DeleteCollection, RestoreCollection, SetAlias};
 use prost::Message;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};

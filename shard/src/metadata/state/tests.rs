@@ -1,9 +1,9 @@
 use omma_common::filter;
-use omma_proto::internal::v1::{
+use omma_proto::v1::Subscription;
+use omma_proto_internal::v1::{
     AddGroup, BeginSlotMove, DeleteCollection, Group, IdempotencyKey, Node, PutNode, RaiseFeatureLevel,
     RemoveCollection, SlotRange, SubscriptionEntry, UpdateCollection,
 };
-use omma_proto::v1::Subscription;
 use prost::Message;
 
 use super::*;

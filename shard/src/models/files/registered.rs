@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::io::{self, Write};
 use std::path::Path;
 
-use omma_common::model_files::Digest;
+use omma_cluster::model_files::Digest;
 
 const FILE_NAME: &str = "registered";
 

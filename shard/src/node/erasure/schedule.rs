@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::{CompletedErasure, Metadata};
+use omma_proto_internal::v1::{CompletedErasure, Metadata};
 use tokio::time::Instant;
 
 /// Each node shortens the interval by up to a tenth, so that the replicas of a group are not all busy at once.

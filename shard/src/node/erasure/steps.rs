@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_proto::internal::v1::{GetReadIndexRequest, SlotMove};
+use omma_proto_internal::v1::{GetReadIndexRequest, SlotMove};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Converts between the scores of a vector index and the scores of hits. All conversions are monotonic, so they also
 //! convert bounds.
 
-use omma_common::plan::fusion;
-use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
+use omma_cluster::plan::fusion;
+use omma_proto_internal::v1::{Fusion, Signal, SignalInput};
 
 /// An upper bound on the magnitude of any similarity or keyword score.
 const SCORE_RANGE: f32 = 64.0;

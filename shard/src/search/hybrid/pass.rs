@@ -180,8 +180,8 @@ fn to_similarity(candidate: &Candidate, bound: SimilarityBound<'_>) -> Similarit
 
 #[cfg(test)]
 mod tests {
-    use omma_common::plan::fusion::region_input;
-    use omma_proto::internal::v1::{Fusion, Signal};
+    use omma_cluster::plan::fusion::region_input;
+    use omma_proto_internal::v1::{Fusion, Signal};
 
     use super::*;
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use omma_cluster::plan::boosts::Curve;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter;
 use omma_common::limits::EXACT_ACCURACY;
-use omma_common::plan::boosts::Curve;
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
 use omma_proto::attributes::{integer, string};
-use omma_proto::internal::v1::retriever::Kind;
-use omma_proto::internal::v1::{Bonus, Collapse, GroupHits, Summaries};
 use omma_proto::v1::{Boost, Filter, ValueBoost};
+use omma_proto_internal::v1::retriever::Kind;
+use omma_proto_internal::v1::{Bonus, Collapse, GroupHits, Summaries};
 use omma_text::{QueryAnalyzer, Scorer};
 use tempfile::TempDir;
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use omma_client::attributes::{float, integer, string};
-use omma_common::duplicates::FileAttributesView;
+use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::{WARNINGS, from_json};
 use omma_common::frames::{DURATION, END_SECOND, PAGE, SUBTITLES};
 use omma_decode::FileMetadata;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::ReplicaState;
 use omma_proto::v1::{HealthState, SyncState};
+use omma_proto_internal::v1::ReplicaState;
 
 use crate::api::cluster::status::{NodeStatuses, sync_state};
 use crate::cluster_map::ClusterMap;

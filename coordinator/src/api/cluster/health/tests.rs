@@ -1,5 +1,5 @@
-use omma_proto::internal::v1::{GetNodeStatusResponse, Group, Metadata, ReplicaState, SlotRange};
 use omma_proto::v1::{EncoderStatus, ModelStatus, NodeStatus, ReplicaStatus, VectorSpace};
+use omma_proto_internal::v1::{GetNodeStatusResponse, Group, Metadata, ReplicaState, SlotRange};
 
 use super::*;
 

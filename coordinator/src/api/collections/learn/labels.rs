@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use omma_cluster::schema::{FieldView, built_in, values};
 use omma_common::error::ApiError;
 use omma_common::filter::exists;
 use omma_common::limits::{MAX_ID_BYTES, MAX_LABELS};
-use omma_common::schema::{FieldView, built_in, values};
 use omma_learn::{MIN_CLASSES, MIN_IMAGES};
-use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto_internal::v1::GroupImage;
 
 use crate::reads::{get, list};
 use crate::router::GroupReader;

@@ -2,12 +2,12 @@
 //!
 //! The layout is computed from the embeddings in the vector field `input`.
 
+use omma_cluster::schema::{FieldView, Schema, built_in, values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAP_PCA_DIMENSION, MAX_CLASS_NAME_BYTES};
-use omma_common::schema::{FieldView, Schema, built_in, values};
-use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto_internal::v1::GroupImage;
 
 use super::cluster_names::{self, NameSource};
 use super::stored_layout::StoredLayout;

@@ -1,10 +1,10 @@
 //! Reads the random sample of a collection from which its map is made.
 
+use omma_cluster::schema::{FieldView, values};
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
-use omma_common::schema::{FieldView, values};
-use omma_proto::internal::v1::{GroupImage, ListGroupRequest};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{GroupImage, ListGroupRequest};
 
 use crate::reads::list;
 use crate::router::GroupReader;

@@ -1,7 +1,7 @@
 //! Compares a copy with an image that is being kept, where the two differ at most in size and compression. The copy is
 //! redundant only with proof that deleting it loses nothing: the same bytes or pixels, and no other data of its own.
 
-use omma_common::duplicates::{FileAttributesView, find_extra_data, has_unknown_location, metadata_item_count};
+use omma_cluster::duplicates::{FileAttributesView, find_extra_data, has_unknown_location, metadata_item_count};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, MISSING_FLAG, SYMLINK_FLAG};
 use omma_common::ids::video_of;
 use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};

@@ -1,8 +1,8 @@
-use omma_common::duplicates::relation::identical;
+use omma_cluster::duplicates::relation::identical;
 use omma_common::file_attributes::from_json;
 use omma_proto::attributes::{integer, timestamp};
-use omma_proto::internal::v1::DuplicateState;
 use omma_proto::v1::{Difference, DuplicateGroup};
+use omma_proto_internal::v1::DuplicateState;
 use proptest::prelude::*;
 use prost_types::Timestamp;
 use serde_json::{Value, json};

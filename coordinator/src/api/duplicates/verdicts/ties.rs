@@ -3,7 +3,7 @@
 //! The ranking always puts some image first. But between an image and its mirrored or re-saved version, it may rest on
 //! nothing more than the encoder settings, which do not reveal the original.
 
-use omma_common::duplicates::metadata_item_count;
+use omma_cluster::duplicates::metadata_item_count;
 use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};
 
 use super::Candidate;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use omma_common::error::{ApiError, Reason};
-use omma_proto::internal::v1::RememberRequest;
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::RememberRequest;
 use tokio::sync::OnceCell;
 
 use crate::access::Scope;

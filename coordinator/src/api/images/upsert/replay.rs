@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use omma_common::error::ApiError;
-use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, WriteResult};
+use omma_proto_internal::v1 as node;
 
 use super::repeats::split_into_passes;
 use super::{GroupBatch, ImageWrite, assign_parts, merge_batch_results, request_id_for_part, split_into_batches};

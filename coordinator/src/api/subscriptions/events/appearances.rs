@@ -10,7 +10,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use omma_proto::internal::v1::FrameRange;
+use omma_proto_internal::v1::FrameRange;
 
 /// The maximum number of appearances in a cursor.
 pub(super) const MAX_APPEARANCES: usize = 64;

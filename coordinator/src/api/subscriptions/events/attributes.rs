@@ -5,9 +5,9 @@
 
 use std::collections::HashMap;
 
+use omma_cluster::schema::built_in::ATTRIBUTES;
+use omma_cluster::schema::values;
 use omma_common::error::ApiError;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
 use omma_proto::v1 as pb;
 use prost::Message;
 

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use omma_cluster::schema::image::micros_to_timestamp;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::image::micros_to_timestamp;
-use omma_proto::internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
 use omma_proto::v1 as pb;
+use omma_proto_internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
 use prost::Message;
 
 use super::appearances::{self, MAX_APPEARANCES};
@@ -174,7 +174,7 @@ fn take_oldest(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::{EventPosition, FrameRange};
+    use omma_proto_internal::v1::{EventPosition, FrameRange};
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! A video frame among the hits of a search.
 
+use omma_cluster::plan::summary;
 use omma_common::error::ApiError;
 use omma_common::frames::{END_SECOND, LIVE, PAGE};
 use omma_common::ids::parse_frame_id;
-use omma_common::plan::summary;
-use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto_internal::v1::GroupHit;
 
 /// A moment continues across an interruption of up to this length, such as a blurred frame or a brief occlusion.
 const MAX_GAP_SECONDS: f64 = 2.0;

@@ -12,11 +12,11 @@ mod segments;
 
 use std::collections::HashSet;
 
+use omma_cluster::plan::previous_pages::PreviousPageIds;
+use omma_cluster::plan::{Collapser, summary, value_fingerprints};
 use omma_common::error::ApiError;
 use omma_common::ids::video_of;
-use omma_common::plan::previous_pages::PreviousPageIds;
-use omma_common::plan::{Collapser, summary, value_fingerprints};
-use omma_proto::internal::v1::{Collapse, GroupHit, GroupQuery};
+use omma_proto_internal::v1::{Collapse, GroupHit, GroupQuery};
 
 use self::frame::Frame;
 use crate::context::Context;

@@ -14,7 +14,7 @@ mod tests;
 use std::borrow::Cow;
 
 use omma_proto::attributes::exact_float;
-use omma_proto::internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm};
+use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics, KeywordTerm};
 use omma_text::{Bm25, MatchKind, TermExpander, TermMatch, fallback_term};
 use roaring::{MultiOps, RoaringBitmap};
 

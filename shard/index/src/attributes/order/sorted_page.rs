@@ -5,8 +5,8 @@
 
 use std::collections::BinaryHeap;
 
+use omma_cluster::attribute_order::{Direction, sort_value};
 use omma_common::attribute_keys::StringDigest;
-use omma_common::attribute_order::{Direction, sort_value};
 use omma_proto::v1::AttributeValue;
 
 use super::{PageBuilder, SortKey};

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use omma_common::attribute_order::sort_value;
+use omma_cluster::attribute_order::sort_value;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, NumberList, StringList};
 use proptest::prelude::*;

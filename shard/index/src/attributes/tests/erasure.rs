@@ -28,7 +28,7 @@ fn marked_attributes(marker: &str) -> Attributes {
 }
 
 fn contains_marker(bytes: &[u8], marker: &str) -> bool {
-    let list_member = omma_common::attribute_order::to_sortable_bits(marked_number(marker)).to_be_bytes();
+    let list_member = omma_cluster::attribute_order::to_sortable_bits(marked_number(marker)).to_be_bytes();
     bytes
         .windows(marker.len())
         .any(|window| window == marker.as_bytes() || window == list_member)

@@ -1,6 +1,6 @@
 //! Takes forensic measurements of a file, such as its JPEG quality and pixel hash.
 //!
-//! They are stored as file attributes, mostly under `evidence.*`. `omma_common::duplicates` uses them to decide which
+//! They are stored as file attributes, mostly under `evidence.*`. `omma_cluster::duplicates` uses them to decide which
 //! of two duplicates is the better copy, and whether the other one can be deleted without loss.
 
 use image::RgbImage;

@@ -1,4 +1,4 @@
-use omma_proto::internal::v1::Fence;
+use omma_proto_internal::v1::Fence;
 
 use super::*;
 

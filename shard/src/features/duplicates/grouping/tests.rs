@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use omma_proto::internal::v1::{Match, Matches};
+use omma_proto_internal::v1::{Match, Matches};
 use proptest::prelude::*;
 
 use super::*;

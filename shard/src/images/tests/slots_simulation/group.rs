@@ -1,7 +1,7 @@
 //! A simulated Raft group with two replicas.
 
 use bytes::Bytes;
-use omma_proto::internal::v1::ImageOutcome;
+use omma_proto_internal::v1::ImageOutcome;
 
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::decode_outcome;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{ChangeMembersRequest, RaftNode, SetMovesPaused};
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{ChangeMembersRequest, RaftNode, SetMovesPaused};
 use rand::RngExt;
 
 use super::LOST_AFTER_TICKS;

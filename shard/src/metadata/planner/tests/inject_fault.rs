@@ -1,12 +1,12 @@
 //! Injects node failures and operator actions into the simulation.
 
 use omma_common::ids::NodeId;
-use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{
+use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::change_members_request::Change;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{
     ChangeMembersRequest, DiskSpaceLevel, Node, PutNode, SetGroups, SetMovesPaused, SetNodeState,
 };
-use omma_proto::v1::NodeState;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use omma_cluster::slot::SLOT_COUNT;
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_common::slot::SLOT_COUNT;
-use omma_proto::internal::v1::{DiskSpaceLevel, Group};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::{DiskSpaceLevel, Group};
 
 use super::world::World;
 use crate::images::slots::slot_set;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto::internal::v1::DiskSpaceLevel;
+use omma_proto_internal::v1::DiskSpaceLevel;
 
 /// A simulated Raft group.
 #[derive(Debug, Default)]

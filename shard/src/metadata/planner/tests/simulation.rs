@@ -1,9 +1,9 @@
 //! Randomized runs of the simulation, and scenarios that check how much the planner moves.
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{DiskSpaceLevel, SetGroups, SetMovesPaused};
 use omma_proto::v1::NodeState;
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::{DiskSpaceLevel, SetGroups, SetMovesPaused};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{EndSlotMove, FormCluster, Metadata, Node, SwitchSlots};
+use omma_proto_internal::v1::metadata_command::Command;
+use omma_proto_internal::v1::metadata_outcome::Outcome;
+use omma_proto_internal::v1::{EndSlotMove, FormCluster, Metadata, Node, SwitchSlots};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{RngExt, SeedableRng};

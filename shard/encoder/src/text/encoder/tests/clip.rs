@@ -3,7 +3,7 @@
 
 use std::io::Read;
 
-use omma_common::fetch::{PinnedPackage, download_pypi_wheel, unpack_cached};
+use omma_fetch::{PinnedPackage, download_pypi_wheel, unpack_cached};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 

@@ -1,0 +1,29 @@
+//! The types that coordinators and shard nodes share, and that clients never see: slots, schemas with their stored
+//! values, and search plans. This crate does no I/O. It may use `omma-common` and both protocol crates.
+//!
+//! | Purpose | Modules |
+//! |---|---|
+//! | Stored data | [`schema`], [`embeddings`], [`objects`], [`duplicates`], [`model_files`] |
+//! | Search | [`plan`], [`attribute_order`] |
+//! | Cluster | [`slot`], [`generation`], [`tenant`] |
+//!
+//! # Example
+//!
+//! ```
+//! use omma_cluster::slot;
+//!
+//! assert!(slot::slot_of("photos/2024/beach.jpg") < slot::SLOT_COUNT);
+//! ```
+
+#![forbid(unsafe_code)]
+
+pub mod attribute_order;
+pub mod duplicates;
+pub mod embeddings;
+pub mod generation;
+pub mod model_files;
+pub mod objects;
+pub mod plan;
+pub mod schema;
+pub mod slot;
+pub mod tenant;

@@ -1,0 +1,20 @@
+//! The plumbing of every Omma server: listeners, certificates, probes, metrics, logs and fair queues. It knows nothing
+//! about images. It may use `omma-common`, `omma-cluster` and both protocol crates.
+//!
+//! | Purpose | Modules |
+//! |---|---|
+//! | Connections | [`serve`], [`tls`], [`security`], [`rpc`] |
+//! | Admission | [`fair`] |
+//! | Observability | [`admin`], [`mod@metrics`], [`telemetry`], [`log_limit`] |
+
+#![forbid(unsafe_code)]
+
+pub mod admin;
+pub mod fair;
+pub mod log_limit;
+pub mod metrics;
+pub mod rpc;
+pub mod security;
+pub mod serve;
+pub mod telemetry;
+pub mod tls;
