@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use omma_common::cache;
-use omma_fetch as fetch;
 
 use crate::exit::{CliError, run_blocking};
 use crate::output::{Output, print_note};
@@ -41,7 +40,7 @@ pub(crate) async fn locate(explicit_path: Option<PathBuf>) -> Result<PathBuf, Cl
     if !cache::onnxruntime_path().is_some_and(|path| path.is_file()) {
         print_note("Downloading the ONNX Runtime library (28 MB, once) from PyPI …");
     }
-    let result = run_blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
+    let result = run_blocking("downloading the ONNX Runtime library", omma_fetch::onnxruntime).await?;
     result.map_err(|error| CliError::Failed(error.to_string()))
 }
 

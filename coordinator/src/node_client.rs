@@ -9,7 +9,6 @@ use omma_cluster::generation::Generation;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::rpc_span::RpcSpan;
 use omma_proto_internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto_internal::v1::recovery_service_client::RecoveryServiceClient;
 use omma_proto_internal::v1::shard_service_client::ShardServiceClient;

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use omma_fetch as fetch;
 
 /// Environment variable with the path of an existing library.
 const LIBRARY_VARIABLE: &str = "OMMA_ONNXRUNTIME";
@@ -15,7 +14,7 @@ pub async fn onnxruntime() -> Result<PathBuf> {
         return Ok(path.into());
     }
     // May take minutes, because pip downloads it.
-    let result = tokio::task::spawn_blocking(fetch::onnxruntime)
+    let result = tokio::task::spawn_blocking(omma_fetch::onnxruntime)
         .await
         .context("fetching panicked")?;
     result.context("cannot download the ONNX Runtime library")

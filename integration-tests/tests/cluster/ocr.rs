@@ -20,8 +20,10 @@ const WEIGHTS: PinnedPackage = PinnedPackage {
 
 fn model() -> Result<PathBuf> {
     Ok(
-        fetch::unpack_cached(&fetch::download_pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?
-            .join("rapidocr/models"),
+        omma_fetch::unpack_cached(&omma_fetch::download_pypi_wheel(&WEIGHTS)?, |path| {
+            path.ends_with(".onnx")
+        })?
+        .join("rapidocr/models"),
     )
 }
 

@@ -19,7 +19,6 @@ use omma_cluster::slot::slot_of;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::FieldId;
-use omma_common::rpc_span::RpcSpan;
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto_internal::v1::{
