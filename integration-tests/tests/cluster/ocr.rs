@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use omma_fetch::{self, PinnedPackage};
+use omma_fetch::PinnedPackage;
 use omma_integration_tests::images::{jpeg, scene};
 use serde_json::Value;
 
