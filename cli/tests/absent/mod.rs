@@ -96,6 +96,24 @@ async fn only_the_same_file_gets_attributes_that_were_not_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_that_takes_the_id_of_a_missing_image_ends_its_attributes() {
+    for (is_back_in_time, price) in [(true, json!(7)), (false, Value::Null)] {
+        let fixture = Fixture::with_disk(PRICE).await;
+        fixture.rename("album/usb/a.jpg", "away.jpg");
+        fixture.prune().await;
+        fixture.write("usb/a.jpg", "another picture");
+        if !is_back_in_time {
+            fixture.prune().await;
+        }
+
+        fixture.rename("away.jpg", "album/back.jpg");
+        fixture.prune().await;
+        assert_eq!(fixture.attribute("back.jpg", "price").await, price);
+        assert_eq!(fixture.attribute("usb/a.jpg", "price").await, Value::Null);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_video_that_returns_under_another_name_gets_its_attributes_back() {
     let fixture = Fixture::with_disk("id,price\nusb/clip.mp4,7\n").await;
     let scenes = "color=red:s=64x64:r=5:d=2[a];color=blue:s=64x64:r=5:d=2[b];[a][b]concat";

@@ -8,7 +8,9 @@ pub(crate) mod indexer;
 mod rules;
 
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 
+use futures::FutureExt;
 use rand::prelude::*;
 
 use super::*;
@@ -239,6 +241,30 @@ impl Simulation {
     }
 }
 
+async fn simulate_seed(seed: u64, watch: bool, prune: bool) {
+    let mut simulation = Simulation::new(seed, watch, prune).await;
+    let mut actions: Vec<_> = ACTIONS
+        .iter()
+        .flat_map(|(action, times)| vec![*action; *times])
+        .collect();
+    if indexer::without_privileges().is_none() {
+        omma_test_support::skip("permissions");
+        actions.retain(|action| !matches!(action, ForbidFile | ForbidFolder));
+    }
+    actions.shuffle(&mut simulation.random);
+    simulation.index(false).await;
+    for action in actions.into_iter().chain([Restore]) {
+        simulation.act(action).await;
+        if simulation.random.random_bool(0.4) {
+            simulation.index(false).await;
+        } else if watch {
+            // Vary whether changes land in the same pass. No invariant depends on this delay.
+            tokio::time::sleep(indexer::POLL_INTERVAL * simulation.random.random_range(0..3)).await;
+        }
+    }
+    simulation.index(false).await;
+}
+
 async fn simulate(watch: bool, prune: bool) {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = match number("OMMA_TEST_SEED") {
@@ -249,27 +275,14 @@ async fn simulate(watch: bool, prune: bool) {
     };
     for seed in seeds {
         println!("OMMA_TEST_SEED={seed}");
-        let mut simulation = Simulation::new(seed, watch, prune).await;
-        let mut actions: Vec<_> = ACTIONS
-            .iter()
-            .flat_map(|(action, times)| vec![*action; *times])
-            .collect();
-        if indexer::without_privileges().is_none() {
-            omma_test_support::skip("permissions");
-            actions.retain(|action| !matches!(action, ForbidFile | ForbidFolder));
+        if let Err(panic) = AssertUnwindSafe(simulate_seed(seed, watch, prune)).catch_unwind().await {
+            // A backtrace and the indexer's log follow the message, and CI only shows the end of the output.
+            let message = panic.downcast_ref::<String>().map(String::as_str);
+            let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
+            println!("{}", message.unwrap_or("the simulation has failed"));
+            println!("OMMA_TEST_SEED={seed}");
+            resume_unwind(panic);
         }
-        actions.shuffle(&mut simulation.random);
-        simulation.index(false).await;
-        for action in actions.into_iter().chain([Restore]) {
-            simulation.act(action).await;
-            if simulation.random.random_bool(0.4) {
-                simulation.index(false).await;
-            } else if watch {
-                // Vary whether changes land in the same pass. No invariant depends on this delay.
-                tokio::time::sleep(indexer::POLL_INTERVAL * simulation.random.random_range(0..3)).await;
-            }
-        }
-        simulation.index(false).await;
     }
 }
 
