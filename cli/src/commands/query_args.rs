@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use omma_sync::has_media_extension;
+use omma_sync::kind::has_media_extension;
 
 /// What a path refers to in the file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -35,11 +35,12 @@ pub enum SyncError {
 
 impl SyncError {
     /// Returns a function that converts an I/O error to "cannot {action}: {error}".
-    pub(crate) fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
+    pub fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
         move |error| Self::Failed(format!("cannot {action}: {error}"))
     }
 
-    pub(crate) fn read_error(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+    /// Returns a function that converts an I/O error to "cannot read {path}: {error}".
+    pub fn read_error(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         Self::io(format!("read {}", path.display()))
     }
 }
@@ -49,8 +50,11 @@ pub fn is_unavailable(error: &ClientError) -> bool {
     error.origin() == Origin::Transport || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)
 }
 
-/// Runs `work` on the blocking thread pool. If it panics, the error is "{action} was interrupted".
-pub(crate) async fn run_blocking<T: Send + 'static>(
+/// Runs `work` on the blocking thread pool.
+///
+/// # Errors
+/// If `work` panics, the error is "{action} was interrupted".
+pub async fn run_blocking<T: Send + 'static>(
     action: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SyncError> {

@@ -119,7 +119,7 @@ pub(crate) fn frame_id(video: &str, second: f64) -> String {
 }
 
 /// Returns the ID of the file that contains an archive member, video frame or page. Returns `None` for other IDs.
-pub(crate) fn container_id(id: &str) -> Option<&str> {
+pub fn container_id(id: &str) -> Option<&str> {
     let archive = id
         .match_indices('#')
         .map(|(index, _)| &id[..index])
@@ -143,7 +143,7 @@ pub(crate) fn page_index(id: &str) -> Option<u32> {
 }
 
 /// Returns the ID of the file that an image was read from.
-pub(crate) fn source_file_id(id: &str) -> &str {
+pub fn source_file_id(id: &str) -> &str {
     container_id(id).unwrap_or(id)
 }
 

@@ -7,7 +7,7 @@ use omma_decode::{SNIFFED_BYTES, SniffResult, sniff};
 
 /// What a file contains, which determines how it is indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FileKind {
+pub enum FileKind {
     /// An image in a supported format.
     Image,
     /// An image in the named format, which Omma cannot decode.
@@ -16,6 +16,7 @@ pub(crate) enum FileKind {
     Video,
     /// A ZIP or tar archive.
     Archive,
+    /// Any other file.
     Other,
 }
 
@@ -70,7 +71,7 @@ const EXTENSIONS: &[(FileKind, &[&str])] = &[
 ];
 
 /// Returns the extension in lowercase. "tar.gz" counts as one extension.
-pub(crate) fn extension(name: &Path) -> String {
+pub fn extension(name: &Path) -> String {
     let last_extension = |name: &Path| {
         name.extension()
             .and_then(|e| e.to_str())
@@ -88,7 +89,8 @@ pub fn has_media_extension(name: &Path) -> bool {
     classify_extension(&extension(name)).is_some_and(|kind| kind != FileKind::Other)
 }
 
-pub(crate) fn is_archive(name: &Path) -> bool {
+/// Returns whether `name` has the extension of a supported archive format.
+pub fn is_archive(name: &Path) -> bool {
     classify_extension(&extension(name)) == Some(FileKind::Archive)
 }
 
@@ -99,7 +101,7 @@ pub(crate) fn is_unsupported_archive(name: &Path) -> bool {
 
 /// Returns whether the file may be a TIFF, PDF or DICOM file. Most DICOM files have no extension, so any file
 /// without a known extension counts too.
-pub(crate) fn may_have_pages(name: &Path) -> bool {
+pub fn may_have_pages(name: &Path) -> bool {
     let extension = extension(name);
     ["tif", "tiff", "pdf", "dcm", "dicom"].contains(&extension.as_str()) || classify_extension(&extension).is_none()
 }
@@ -112,7 +114,7 @@ fn classify_extension(extension: &str) -> Option<FileKind> {
 }
 
 /// Classifies a file by its name alone. A file without an extension is assumed to be an image.
-pub(crate) fn classify_name(name: &Path) -> FileKind {
+pub fn classify_name(name: &Path) -> FileKind {
     let extension = extension(name);
     classify_extension(&extension).unwrap_or(if extension.is_empty() {
         FileKind::Image
@@ -123,7 +125,10 @@ pub(crate) fn classify_name(name: &Path) -> FileKind {
 
 /// Classifies a file by its extension, or by its first bytes if the extension is inconclusive. The extension is
 /// taken from `name`, and the bytes are read from `path`, the file's canonical path.
-pub(super) fn classify_file(name: &Path, path: &Path) -> std::io::Result<FileKind> {
+///
+/// # Errors
+/// Fails if the bytes are needed, but cannot be read.
+pub fn classify_file(name: &Path, path: &Path) -> std::io::Result<FileKind> {
     classify_reader(name, || std::fs::File::open(path), &mut Vec::new())
 }
 

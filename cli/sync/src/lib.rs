@@ -1,15 +1,22 @@
-//! Synchronizes a collection with a folder, a bucket or a list of URLs. This crate implements `omma index`.
+//! Synchronizes a collection with a folder, a bucket, a list of URLs or a camera. This crate implements `omma index`,
+//! and owns the mapping between files and images: their IDs, the sync state, and the way back to an original. It may
+//! use `omma-client`, `omma-common`, `omma-cluster`, `omma-cli-common`, and the media crates other than the worker.
 //!
-//! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`]. The main modules are:
+//! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`].
 //!
-//! - `job` drives a run. A run makes one pass over the files, or repeated passes with `watch`.
-//! - `sources` lists and reads the files.
-//! - `state` stores the sync state, the local list of the files that earlier runs have indexed.
-//! - `changes` compares the listing with the sync state to find renamed and deleted files.
-//! - `attributes` parses the CSV or JSON Lines file of `--attributes`.
-//! - `send` uploads new and changed files.
-//! - `camera` indexes a live stream, which needs no sync state.
-//! - [`clean`] moves redundant duplicates to the trash.
+//! # Layers
+//!
+//! Each module uses only those that are listed after it.
+//!
+//! | Layer | Modules |
+//! |---|---|
+//! | Entry points | `run` indexes. `restore` stores files that were moved back. [`originals`] finds an image's file. |
+//! | Runs | `camera` indexes a live stream. `watch` repeats passes. `job` makes one pass. `options` has the flags. |
+//! | Steps of a pass | `send` uploads files. `changes` finds renamed and deleted files. |
+//! | Earlier runs | `indexed_folders` maps IDs to paths. `state` stores the sync state, the list of indexed files. |
+//! | Results | `observer` reports them. `pass_results` collects them. `indexed_file` describes one upload. |
+//! | Input | `attributes` parses the file of `--attributes`. `sources` lists and reads the files. |
+//! | Basics | [`rename_token`], `lookup`, [`ids`], [`kind`], `encoding` and `error` |
 //!
 //! Other commands reuse individual steps:
 //!
@@ -26,98 +33,46 @@
 mod attributes;
 mod camera;
 mod changes;
-pub mod clean;
+mod encoding;
 mod error;
-mod ids;
+pub mod ids;
+mod indexed_file;
+mod indexed_folders;
 mod job;
-mod kind;
+pub mod kind;
 mod lookup;
 mod observer;
 mod options;
 pub mod originals;
 mod pass_results;
+pub mod rename_token;
+mod restore;
+mod run;
 mod send;
 mod sources;
 mod state;
 mod watch;
 
-use std::sync::Arc;
-
-use omma_client::Builder;
-use omma_common::shutdown::Shutdown;
-
-pub use attributes::{Attributes, AttributesById, read_column};
-pub use camera::{CameraOptions, FrameCounts};
+pub use attributes::{AttributesById, read_column};
 pub use changes::missing_images::PruneMode;
-pub use error::{SyncError, is_unavailable};
-use job::IndexJob;
+pub use error::{SyncError, is_unavailable, run_blocking};
+pub use indexed_folders::{IndexedFolders, is_safe_relative_path};
 pub use job::ensure_collection;
-pub use kind::has_media_extension;
-pub use observer::{Event, Observer};
-pub use options::Options;
+pub use lookup::MAX_LOOKUP_IMAGES;
+pub use observer::{Event, FrameCounts, Observer};
+pub use options::{CameraOptions, Options};
 pub use pass_results::{ContainerOutcome, MissingImages, NotPrunedReason, PassResults};
+pub use restore::RestoredFiles;
+pub use run::run;
 pub use send::store_image_files;
-pub use sources::container::ContainerKind;
+pub use sources::container::{ContainerKind, frame_attributes};
 pub use sources::failure::{Failure, UnsupportedFile};
-pub use sources::file_stat::FileStat;
+pub use sources::file_stat::{FileStat, hash_file, unix_nanos};
 pub use sources::listing::{SourceFile, list_image_files};
+pub use sources::live_photo::is_live_photo_video;
+pub use sources::name_date::infer_capture_time;
 pub use sources::prepare::{ImageSizeLimits, scale_to_fit};
+pub use sources::sidecars;
 pub use sources::skipped::{CountWithExample, SkipReason, SkippedFiles, parse_pattern};
 pub use sources::videos::sampler::Sampling;
-use watch::{FolderHistory, watch};
-
-/// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
-///
-/// `stop` is called when the upload begins, and the signal that it returns stops the run gracefully. To cancel the run
-/// before that, drop the future.
-///
-/// # Errors
-/// Fails if the options are invalid, or if the source or the cluster is unavailable. Files that fail do not abort the
-/// run: they are listed in the [`PassResults`], and the result is [`SyncError::Incomplete`].
-pub async fn run(
-    options: &Options,
-    client: Builder,
-    observer: Arc<dyn Observer>,
-    stop: impl FnOnce() -> Shutdown,
-) -> Result<(), SyncError> {
-    if let Some(camera) = camera::Camera::from_options(options)? {
-        return Box::pin(camera::run(&camera, options, client, &*observer, stop)).await;
-    }
-
-    // `sync_state_trust` says whether files that look unchanged since the last run must still be read or looked up
-    // on the server.
-    let (mut job, mut listing, sync_state_trust) = IndexJob::open(options, client, observer).await?;
-    let stop = stop();
-    // `listing` describes the whole source, and `inputs` are the files to index in this pass. In watch mode, files that
-    // may still be being written are left for a later pass.
-    let mut inputs = listing.inputs();
-    let mut history = FolderHistory::default();
-    if options.watch.is_some() {
-        history.record_first_listing(&mut listing, &mut inputs);
-    }
-
-    // A pass also prunes, if requested: it deletes the images whose files no longer exist.
-    let (results, prune_result) = job.run_pass(listing, inputs, sync_state_trust, &stop).await;
-    job.report(&results)?;
-    history.schedule_retries(&results);
-
-    let failure_count = results.failure_count();
-    let has_no_images = results.indexed_nothing();
-    let result = match (results.fatal_error, prune_result) {
-        (Some(error), _) => Err(error.into()),
-        // If pruning is rejected because too many files are missing, keep watching, as after any later pass.
-        (None, Err(SyncError::Failed(rejection))) if options.watch.is_some() => {
-            job.observer.note(&rejection);
-            Ok(())
-        }
-        (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failure_count)),
-        (None, prune_result) => prune_result.and_then(|()| job.final_result(failure_count)),
-    };
-
-    match (options.watch, result) {
-        (Some(interval), Ok(()) | Err(SyncError::Incomplete(_))) => {
-            watch(&mut job, interval, history, stop, failure_count).await
-        }
-        (_, result) => result,
-    }
-}
+pub use state::state_files::{collection_key, hashed_name, write_atomically};

@@ -6,7 +6,7 @@ use omma_client::proto::{Absence, Image};
 use omma_client::{ClientError, Omma, ReadOptions};
 
 /// The maximum number of images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
-pub(crate) const MAX_LOOKUP_IMAGES: usize = 250;
+pub const MAX_LOOKUP_IMAGES: usize = 250;
 /// The maximum number of lookups in flight while more files are read.
 pub(crate) const MAX_CONCURRENT_LOOKUPS: usize = 4;
 

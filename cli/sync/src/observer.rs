@@ -8,7 +8,6 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::AttributeValue;
 
-use crate::camera::FrameCounts;
 use crate::pass_results::PassResults;
 
 /// Reports the progress of a run to the user. Strings may contain any character that is valid in a file name.
@@ -60,4 +59,13 @@ pub enum Event<'a> {
         deleted_count: u64,
         failure_count: usize,
     },
+}
+
+/// The numbers of a camera's frames since the start of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FrameCounts {
+    /// The frames that the server has acknowledged.
+    pub stored: u64,
+    /// The frames that did not fit into the backlog, or were not acknowledged when the run ended.
+    pub dropped: u64,
 }

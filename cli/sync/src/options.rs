@@ -1,5 +1,7 @@
 //! The options of a run, which are the flags of `omma index`.
 
+mod camera;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -7,8 +9,8 @@ use clap::Parser;
 use glob::Pattern;
 use omma_cli_common::flags::{CollectionArg, parse_timeout};
 
+pub use self::camera::CameraOptions;
 use crate::attributes;
-use crate::camera::CameraOptions;
 use crate::changes::missing_images::PruneMode;
 use crate::ids::parse_prefix;
 use crate::sources::skipped::{SYSTEM_FOLDERS, parse_pattern};

@@ -6,9 +6,8 @@
 //! If only a downscaled copy or one page of a file was uploaded, the server has never seen the original, and the writer
 //! could have claimed any digest for it. In that case the copy is rendered again from the file, and must match the
 //! stored content. A video would take too long to decode again, so each of its frames carries a message authentication
-//! code instead, which only someone who has the video can compute: see `frame_mac`.
+//! code instead, which only someone who has the video can compute: see `FrameMacKey`.
 
-mod frame_mac;
 mod verified_file;
 mod video;
 
@@ -21,12 +20,11 @@ use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
-pub(crate) use self::frame_mac::FrameMacKey;
 pub use self::verified_file::VerifiedFile;
 pub use self::video::{VerifiedVideo, VideoVerifier};
-use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
 use crate::ids::{page_index, shortened_id_prefix, source_file_id};
+use crate::indexed_folders::{IndexedFolders, is_safe_relative_path};
 use crate::sources::listing::{FileSelection, list_folder};
 use crate::sources::prepare::ImageSizeLimits;
 use crate::state::state_files::indexed_folders;
@@ -125,7 +123,7 @@ fn read_file_within_limit(path: &Path) -> Option<Vec<u8>> {
 }
 
 /// Returns the digest of the original file, even if only a downscaled copy or a part of it was uploaded.
-pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
+pub fn original_digest(image: &Image) -> Option<blake3::Hash> {
     let original_digest = FileAttributesView(&image.file_attributes)
         .string(FILE_DIGEST)
         .and_then(|hex| blake3::Hash::from_hex(hex).ok());

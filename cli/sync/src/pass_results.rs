@@ -15,11 +15,11 @@ use tonic::Code;
 
 use crate::error::is_unavailable;
 use crate::ids::source_file_id;
+use crate::indexed_file::IndexedFile;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::FileStat;
 use crate::sources::skipped::{CountWithExample, SkippedFiles};
-use crate::state::indexed_file::IndexedFile;
 
 /// The result of indexing a container: a video, an archive or a multi-page file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

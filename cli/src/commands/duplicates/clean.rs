@@ -1,5 +1,5 @@
 //! `omma duplicates clean`: shows which files would be moved, asks for confirmation, and moves them to the trash or
-//! to another folder. The crate `omma-sync` plans and performs the moves.
+//! to another folder. The crate `omma-clean` plans and performs the moves.
 //!
 //! The command removes the files of redundant duplicates. Each redundant image is paired with its kept copy, the
 //! duplicate that stays on disk. Sidecar files, such as XMP metadata, move together with their image file.
@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use omma_clean::{DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
 use omma_client::Omma;
 use omma_client::proto::{
     Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, ReviewReason, Verdict,
 };
 use omma_cluster::duplicates::FileAttributesView;
 use omma_sync::Observer;
-use omma_sync::clean::{self, DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
 use serde_json::{Value, json};
 
 use super::display;
@@ -92,7 +92,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
         return undo(context, omma, &collection).await;
     }
     if !args.dry_run {
-        clean::finish_interrupted_runs(omma, &collection).await?;
+        omma_clean::finish_interrupted_runs(omma, &collection).await?;
     }
 
     let pairs = list_pairs(omma, &collection.name, &args).await?;
@@ -316,7 +316,7 @@ fn path_strings(paths: &[PathBuf]) -> Vec<String> {
 
 async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result<(), CliError> {
     let bar = progress::bar(0, "Storing");
-    let outcome = clean::undo(omma, collection, bar.clone()).await?;
+    let outcome = omma_clean::undo(omma, collection, bar.clone()).await?;
     bar.finish_and_clear();
     let Some(outcome) = outcome else {
         return context.output.print_result(

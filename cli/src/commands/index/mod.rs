@@ -21,7 +21,7 @@ pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliEr
         &options,
         context.client_builder(),
         Arc::new(context.output),
-        Shutdown::on_signals,
+        Box::new(Shutdown::on_signals),
     )
     .await?)
 }

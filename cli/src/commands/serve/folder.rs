@@ -160,10 +160,8 @@ impl ServedFolder {
         self.context
             .output
             .print_status(format!("Indexing {}. You can already search.", self.path.display()))?;
-        let indexer = omma_sync::run(&options, self.context.client_builder(), observer.clone(), || {
-            stop.clone()
-        });
-        let mut indexer = Box::pin(indexer);
+        let stop = Box::new(|| stop.clone());
+        let mut indexer = omma_sync::run(&options, self.context.client_builder(), observer.clone(), stop);
         // If the indexer ends first, the upgrade is canceled. The next start resumes it.
         let result = tokio::select! {
             result = &mut indexer => result,

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::table::{find_id_column, is_id_header};
 use super::text;
+use crate::encoding;
 
 /// The maximum number of column names in an error message.
 const MAX_LISTED_COLUMNS: usize = 20;
@@ -20,7 +21,7 @@ pub fn read_column(
     default_names: &[&str],
 ) -> Result<HashMap<String, String>, String> {
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-    text::decode(bytes)
+    encoding::decode(bytes)
         .and_then(|(text, _used_fallback_encoding)| parse_column(&text, column_name, default_names))
         .map_err(|reason| format!("{}: {reason}", path.display()))
 }

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Attributes;
+use omma_common::file_attributes::Attributes;
+
 use crate::sources::skipped::CountWithExample;
 
 /// The number of invalid values of each attribute, with the first error message.

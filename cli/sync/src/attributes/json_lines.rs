@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
+use omma_common::file_attributes::Attributes;
 use serde_json::Value;
 
 use super::cells::{AttributeType, CellFormat, parse_cell};
 use super::invalid_values::InvalidValues;
-use super::{AttributeTable, Attributes, ColumnType, ColumnTypes, push_row, split_name_and_type, type_name};
+use super::{AttributeTable, ColumnType, ColumnTypes, push_row, split_name_and_type, type_name};
 
 /// Parses one image's attributes from each line. A key may declare its type, as in "price:float".
 ///

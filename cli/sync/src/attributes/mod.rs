@@ -6,7 +6,7 @@ mod columns;
 mod invalid_values;
 mod json_lines;
 mod table;
-pub(crate) mod text;
+mod text;
 mod units;
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,8 +16,10 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{self, AttributeDeclaration, AttributeValue};
 use omma_common::attribute_types::convert;
+use omma_common::file_attributes::Attributes;
 use omma_common::limits::MAX_ATTRIBUTES;
 
+use crate::encoding;
 use crate::sources::listing::SourceFile;
 use crate::sources::skipped::CountWithExample;
 pub(crate) use cells::AttributeType;
@@ -37,8 +39,6 @@ Attributes from a file (--attributes):
   n/a, NaN, null and - are ignored. Cells that do not match the declared type are skipped and counted. Images keep
   existing attributes that the file does not set.";
 
-/// The attributes of one image, by name.
-pub type Attributes = BTreeMap<String, AttributeValue>;
 /// Attributes by the ID of an image or video.
 pub type AttributesById = HashMap<String, Attributes>;
 
@@ -107,7 +107,7 @@ pub(crate) fn read(path: &Path, column_types: &ColumnTypes) -> Result<AttributeT
         _ => return Err(format!("{name}: its name must end in .csv, .tsv, .txt or .jsonl")),
     };
 
-    let table = text::decode(bytes).and_then(|(text, is_windows_1252)| {
+    let table = encoding::decode(bytes).and_then(|(text, is_windows_1252)| {
         let mut table = parse(&text, column_types)?;
         if is_windows_1252 && let Some(summary) = &mut table.summary {
             summary.insert_str(0, "decoded as Windows-1252; ");

@@ -8,12 +8,13 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use csv::StringRecord;
+use omma_common::file_attributes::Attributes;
 
 use super::cells::{AttributeType, is_placeholder};
 use super::columns::{ColumnParser, best_format_for_type, format_for_collection_type, infer_format};
 use super::invalid_values::InvalidValues;
 use super::text::{detect_separator, parse_records};
-use super::{AttributeTable, Attributes, ColumnTypes, push_row, split_name_and_type};
+use super::{AttributeTable, ColumnTypes, push_row, split_name_and_type};
 use crate::kind::{FileKind, classify_name};
 use crate::sources::skipped::CountWithExample;
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::observer::FrameCounts;
 use crate::sources::videos::decoder::Frame;
 
 pub(super) struct LiveFrame {
@@ -24,15 +25,6 @@ struct Entry {
     live: LiveFrame,
     /// The fraction of the area that differs from the previous entry.
     change: f64,
-}
-
-/// The numbers of frames since the start of a run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct FrameCounts {
-    /// The frames that the server has acknowledged.
-    pub stored: u64,
-    /// The frames that did not fit into the backlog, or were not acknowledged when the run ended.
-    pub dropped: u64,
 }
 
 #[derive(Default)]

@@ -3,7 +3,6 @@
 
 mod backlog;
 mod capture;
-mod options;
 mod source;
 mod tls;
 mod upload;
@@ -15,13 +14,11 @@ use omma_client::Builder;
 use omma_common::shutdown::Shutdown;
 
 use crate::error::SyncError;
-use crate::observer::{Event, Observer};
+use crate::observer::{Event, FrameCounts, Observer};
 use crate::options::Options;
 use crate::sources::videos::Ffmpeg;
 use backlog::Backlog;
-pub use backlog::FrameCounts;
 use capture::Capture;
-pub use options::CameraOptions;
 pub(crate) use source::Camera;
 use upload::FrameUploader;
 

@@ -3,10 +3,9 @@
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use url::{Position, Url};
 
-use super::CameraOptions;
 use crate::error::SyncError;
 use crate::ids::parse_prefix;
-use crate::options::Options;
+use crate::options::{CameraOptions, Options};
 
 const CREDENTIALS_VARIABLE: &str = "OMMA_CAMERA_CREDENTIALS";
 const MAX_URL_BYTES: usize = 1024;

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use url::Url;
 
-use super::CameraOptions;
 use crate::error::SyncError;
+use crate::options::CameraOptions;
 
 const CANNOT_VERIFY: &str = "this ffmpeg cannot verify the camera's certificate, so an attacker on the network could \
     read its password and video: install ffmpeg 8.1 or later, or accept that with --camera-insecure";

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use super::folder_content::FolderContent;
 use super::returns::ReturnDetector;
 use crate::ids::source_file_id;
+use crate::indexed_file::IndexedFile;
 use crate::sources::file_stat::FileStat;
 use crate::sources::listing::SourceFile;
-use crate::state::indexed_file::IndexedFile;
 use crate::state::sync_state::SyncState;
 
 /// The maximum number of files that are read to confirm one rename.

@@ -13,7 +13,8 @@ use omma_client::proto::Image;
 use omma_common::ids::video_of;
 use parking_lot::Mutex;
 
-use super::{FrameMacKey, NOT_FOUND_MESSAGE, candidate_paths, original_digest};
+use super::{NOT_FOUND_MESSAGE, candidate_paths, original_digest};
+use crate::sources::videos::frame_mac::FrameMacKey;
 
 const MAX_CACHED_DIGESTS: usize = 1024;
 

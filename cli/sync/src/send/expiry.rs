@@ -8,9 +8,9 @@ use std::time::SystemTime;
 
 use omma_client::proto::Absence;
 use omma_client::proto::attribute_value::Kind;
+use omma_common::file_attributes::Attributes;
 
 use super::uploader::Uploader;
-use crate::attributes::Attributes;
 use crate::ids::source_file_id;
 use crate::lookup::FoundImages;
 

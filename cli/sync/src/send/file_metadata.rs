@@ -4,12 +4,11 @@ use omma_client::attributes::{boolean, integer, string};
 use omma_client::proto::Image;
 use omma_client::proto::attribute_value::Kind;
 use omma_common::file_attributes::{
-    FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE, apply_gps_setting,
+    Attributes, FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE, apply_gps_setting,
 };
 use omma_common::frames::SUBTITLES;
 
 use super::uploader::{HashedFile, Uploader};
-use crate::attributes::Attributes;
 use crate::ids::parse_frame_id;
 use crate::kind::is_archive;
 use crate::sources::reader::SourceReader;

@@ -8,7 +8,6 @@ mod containers;
 mod expiry;
 mod file_metadata;
 mod plan;
-pub(crate) mod rename_token;
 mod renames;
 mod uploader;
 
@@ -16,6 +15,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::LocalBoxFuture;
 use indicatif::ProgressBar;
 use omma_client::proto::{Collection, Subscription};
 use omma_client::{ClientError, IngestOptions, IngestOutcome, Omma};
@@ -210,30 +210,32 @@ pub(crate) async fn upload_files(
 ///
 /// # Errors
 /// Fails if an error affects all files, such as a full disk. Errors of individual files are listed in the results.
-pub async fn store_image_files(
-    omma: &Omma,
+pub fn store_image_files<'a>(
+    omma: &'a Omma,
     collection: &str,
     files: Vec<SourceFile>,
-    user_attributes: &AttributesById,
-    progress: &ProgressBar,
-) -> Result<PassResults, ClientError> {
+    user_attributes: &'a AttributesById,
+    progress: &'a ProgressBar,
+) -> LocalBoxFuture<'a, Result<PassResults, ClientError>> {
     let collection = Collection {
         name: collection.to_owned(),
         ..Collection::default()
     };
-    store_files(
-        omma,
-        &collection,
-        InputFiles {
-            files,
-            containers: Vec::new(),
-        },
-        user_attributes,
-        IfStored::Update,
-        Ffmpeg::default(),
-        progress,
-    )
-    .await
+    Box::pin(async move {
+        store_files(
+            omma,
+            &collection,
+            InputFiles {
+                files,
+                containers: Vec::new(),
+            },
+            user_attributes,
+            IfStored::Update,
+            Ffmpeg::default(),
+            progress,
+        )
+        .await
+    })
 }
 
 /// Stores images and videos like [`store_image_files`]. With [`IfStored::Keep`], no image is replaced or deleted.

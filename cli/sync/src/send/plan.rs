@@ -1,8 +1,7 @@
 //! Decides whether an image must be sent, and with which attributes.
 
 use omma_client::proto::Image;
-
-use crate::attributes::Attributes;
+use omma_common::file_attributes::Attributes;
 
 /// Returns the attributes to send, or `None` if `stored_image` already has the same content and attributes.
 ///

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, HashMap};
 
 use omma_client::proto::Image;
+use omma_common::file_attributes::Attributes;
 
 use super::uploader::{HashedFile, Uploader};
-use crate::attributes::Attributes;
 use crate::changes::renames::best_rename_sources;
 use crate::lookup::FoundImages;
 use crate::sources::listing::SourceFile;

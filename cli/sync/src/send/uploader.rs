@@ -18,26 +18,26 @@ use omma_client::proto::new_image::Data;
 use omma_client::proto::{Absence, Image, NewImage};
 use omma_client::{ClientError, Omma};
 use omma_common::attribute_types::convert;
-use omma_common::file_attributes::{is_up_to_date, merge};
+use omma_common::file_attributes::{Attributes, is_up_to_date, merge};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::file_metadata::{clear_stale_metadata, with_indexer_marker};
 use super::plan::attributes_to_send;
-use super::{IfStored, SyncStateTrust, UploadSettings, rename_token};
-use crate::attributes::Attributes;
+use super::{IfStored, SyncStateTrust, UploadSettings};
 use crate::ids::source_file_id;
+use crate::indexed_file::IndexedFile;
 use crate::kind::may_have_pages;
 use crate::lookup::{FoundImages, MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, needs_first_upload};
 use crate::pass_results::PassResults;
+use crate::rename_token;
 use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::unix_nanos;
 use crate::sources::listing::{InputFiles, SourceFile};
 use crate::sources::prepare::{ImageSizeLimits, PreparedImage, ReadError};
 use crate::sources::reader::SourceReader;
 use crate::sources::skipped::SkipReason;
-use crate::state::indexed_file::IndexedFile;
 
 /// The maximum number of files that are read concurrently.
 const MAX_CONCURRENT_READS: usize = 4;

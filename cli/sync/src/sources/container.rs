@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use omma_client::attributes::{float, string};
-use omma_common::file_attributes::from_json;
+use omma_common::file_attributes::{Attributes, from_json};
 use omma_common::frames::{SECOND, VIDEO};
 use omma_decode::{MAX_PAGES, Renderer};
 use tokio::sync::mpsc;
@@ -16,7 +16,6 @@ use super::prepare::{ImageSizeLimits, file_digest_attribute};
 use super::skipped::SkipReason;
 use super::videos::Ffmpeg;
 use super::videos::file::VideoFile;
-use crate::attributes::Attributes;
 use crate::ids::{page_id, parse_frame_id};
 use crate::kind::{self, FileKind, extension};
 
@@ -116,7 +115,7 @@ impl Container {
 }
 
 /// Returns the `video` and `second` attributes for a frame's ID. The result is empty for other IDs.
-pub(crate) fn frame_attributes(id: &str) -> Attributes {
+pub fn frame_attributes(id: &str) -> Attributes {
     let Some((video, second)) = parse_frame_id(id) else {
         return Attributes::new();
     };

@@ -25,7 +25,7 @@ impl From<&Metadata> for FileStat {
 }
 
 /// Converts a time to nanoseconds since the Unix epoch. Earlier times become 0.
-pub(crate) fn unix_nanos(time: SystemTime) -> u64 {
+pub fn unix_nanos(time: SystemTime) -> u64 {
     let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_nanos()).unwrap_or_default()
 }
@@ -37,7 +37,10 @@ pub(crate) fn inode_id(metadata: &Metadata) -> u64 {
 }
 
 /// Hashes the content of a file. Performs blocking I/O.
-pub(crate) fn hash_file(path: &Path) -> Result<blake3::Hash> {
+///
+/// # Errors
+/// Fails if the file cannot be read.
+pub fn hash_file(path: &Path) -> Result<blake3::Hash> {
     Ok(blake3::Hasher::new()
         .update_reader(std::fs::File::open(path)?)?
         .finalize())

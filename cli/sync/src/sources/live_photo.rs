@@ -18,7 +18,7 @@ const BOX_HEADER_BYTES: u64 = 8;
 
 /// Returns whether a video that shares its name with a photo is part of a live photo. A `.mov` file of unknown duration
 /// is assumed to be one.
-pub(crate) fn is_live_photo_video(video: &SourceFile) -> bool {
+pub fn is_live_photo_video(video: &SourceFile) -> bool {
     let extension = extension(&video.name);
     // Google Takeout exports the videos of live photos as .mp4.
     ["mov", "mp4"].contains(&extension.as_str())

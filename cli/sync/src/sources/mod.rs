@@ -9,7 +9,7 @@ pub(crate) mod live_photo;
 pub(crate) mod name_date;
 pub(crate) mod prepare;
 pub(crate) mod reader;
-pub(crate) mod sidecars;
+pub mod sidecars;
 pub(crate) mod skipped;
 pub(crate) mod source;
 pub(crate) mod videos;

@@ -1,9 +1,7 @@
 //! Infers the capture time from a file name. Chat images, screenshots and many videos have no other date.
 
-use omma_common::file_attributes::{SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
+use omma_common::file_attributes::{Attributes, SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
 use omma_decode::FileMetadata;
-
-use crate::attributes::Attributes;
 
 const MIN_YEAR: u32 = 1900;
 /// Eight digits without separators could be any number, so they only count as a date in the era of digital cameras.
@@ -12,7 +10,7 @@ const MAX_YEAR: u32 = 2039;
 
 /// Returns the capture time in a name such as `IMG-20190714-WA0007.jpg` or `Screenshot 2019-07-14 at 9.25.30 PM.png`.
 /// The result is empty if the name contains no date.
-pub(crate) fn infer_capture_time(name: &str) -> Attributes {
+pub fn infer_capture_time(name: &str) -> Attributes {
     // Digits that follow a hexadecimal digit are probably part of a hash.
     let may_start_date =
         |index: &usize| !name[..*index].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));

@@ -9,13 +9,12 @@ use bytes::Bytes;
 use omma_client::ClientError;
 use omma_client::attributes::string;
 use omma_client::proto::AttributeValue;
-use omma_common::file_attributes::{FILE_DIGEST, from_json};
+use omma_common::file_attributes::{Attributes, FILE_DIGEST, from_json};
 use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_decode::{Renderer, RenditionLimits};
 use parking_lot::ReentrantMutex;
 
 use super::file_stat::FileStat;
-use crate::attributes::Attributes;
 use crate::kind::{FileKind, classify_bytes};
 
 /// The maximum size of an image file. Larger files may not fit into memory.

@@ -9,12 +9,13 @@ use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
 use omma_cluster::duplicates::FileAttributesView;
-use omma_common::file_attributes::{self, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
+use omma_common::file_attributes::{
+    self, Attributes, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json,
+};
 use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
 use serde_json::Value;
 
 use super::file_stat::FileStat;
-use crate::attributes::Attributes;
 use crate::kind::extension;
 
 /// The maximum number of bytes that are read from a sidecar.
@@ -48,7 +49,7 @@ pub(super) fn has_sidecar_extension(name: &Path) -> bool {
 }
 
 /// Returns the possible sidecar paths of an image, in ascending order of precedence.
-pub(crate) fn candidate_paths(image: &Path) -> Vec<PathBuf> {
+pub fn candidate_paths(image: &Path) -> Vec<PathBuf> {
     let name = image.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json". An edited image shares the sidecar of its original.
@@ -109,7 +110,7 @@ pub(super) fn fingerprint(paths: &[PathBuf]) -> u64 {
 }
 
 /// Reads and merges the metadata of sidecars, ignoring unreadable ones. Performs blocking I/O.
-pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
+pub fn read(paths: &[PathBuf]) -> Attributes {
     let read = |path: &PathBuf| {
         let mut bytes = Vec::new();
         std::fs::File::open(path)
@@ -124,7 +125,7 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
 
 /// Merges file metadata. Later values take precedence, except that a capture time is never replaced by a less reliable
 /// one. The digests of the sidecars' metadata are concatenated.
-pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
+pub fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
     let mut merged = Attributes::new();
     for source in sources {
         let metadata_digests = [

@@ -16,8 +16,8 @@ use omma_client::proto::Image;
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::indexed_file::IndexedFile;
 use super::state_files::create_state_folder;
+use crate::indexed_file::IndexedFile;
 use crate::sources::file_stat::FileStat;
 
 /// Starts each line that describes a replaced image.
@@ -142,9 +142,9 @@ fn parse_replaced(line: &str) -> Option<ReplacedImage> {
 #[cfg(test)]
 mod tests {
     use omma_client::attributes::integer;
+    use omma_common::file_attributes::Attributes;
 
     use super::*;
-    use crate::attributes::Attributes;
 
     #[tokio::test]
     async fn journal_survives_a_killed_run() {

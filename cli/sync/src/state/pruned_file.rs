@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use omma_common::limits::MISSING_IMAGE_RETENTION;
 
-use super::indexed_file::IndexedFile;
+use crate::indexed_file::IndexedFile;
 
 const TAG: &str = "pruned ";
 

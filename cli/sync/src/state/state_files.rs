@@ -13,16 +13,16 @@ use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
 
-use super::indexed_file::IndexedFile;
 use super::sync_state::{FOLDER_TAG, PREFIX_TAG, SyncState, has_valid_checksum};
 use crate::ids::{container_id, path_id};
+use crate::indexed_file::IndexedFile;
 use crate::sources::file_stat::FileStat;
 use crate::sources::listing::canonical_parent;
 use crate::sources::source::Source;
 
 /// Identifies a collection across clusters, by its UID and creation time. Its name cannot do that, because a deletion
 /// frees the name for another collection, and an undelete can change it.
-pub(crate) fn collection_key(collection: &Collection) -> String {
+pub fn collection_key(collection: &Collection) -> String {
     let created = collection.create_time.unwrap_or_default();
     format!("{}-{}-{}", collection.uid, created.seconds, created.nanos)
 }
@@ -40,7 +40,7 @@ pub(crate) fn state_file_path(collection: &Collection, folder: &Path, prefix: &s
 }
 
 /// Derives a file name from the first 32 hexadecimal digits of the hash of `key`.
-pub(crate) fn hashed_name(key: &[u8]) -> String {
+pub fn hashed_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
@@ -58,7 +58,10 @@ fn list_state_files(folder: Option<&Path>) -> Vec<PathBuf> {
 }
 
 /// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
-pub(crate) fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
+///
+/// # Errors
+/// Fails if the file cannot be written or deleted.
+pub fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
     if text.is_empty() {
         return if file.exists() {
             std::fs::remove_file(file)

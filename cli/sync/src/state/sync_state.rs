@@ -21,11 +21,11 @@ use omma_client::proto::Collection;
 use omma_client::{ClientError, Omma, ReadOptions};
 use tokio::sync::OnceCell;
 
-use super::indexed_file::IndexedFile;
 use super::journal::Journal;
 use super::pruned_file::PrunedFile;
 use super::state_files::{images_of_other_folders, lock_state_folder, read_stat, state_file_path, write_atomically};
 use crate::ids::{container_id, source_file_id};
+use crate::indexed_file::IndexedFile;
 use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
 use crate::observer::Observer;
 use crate::pass_results::PassResults;

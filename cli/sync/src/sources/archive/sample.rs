@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 
 use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
+use omma_common::file_attributes::Attributes;
 use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use serde_json::{Map, Value};
 
-use crate::attributes::Attributes;
 use crate::ids::archive_member_id;
 use crate::kind::{self, FileKind, extension};
 use crate::sources::container::{Item, ItemSink, Part};

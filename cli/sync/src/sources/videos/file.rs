@@ -5,19 +5,18 @@ use std::time::Duration;
 
 use omma_client::attributes::{float, integer, string};
 use omma_cluster::duplicates::FileAttributesView;
-use omma_common::file_attributes::{WARNINGS, from_json};
+use omma_common::file_attributes::{Attributes, WARNINGS, from_json};
 use omma_common::frames::{DURATION, END_SECOND, PAGE, SUBTITLES};
 use omma_decode::FileMetadata;
 
 use super::decoder::{DecodeError, Decoder, Frame};
+use super::frame_mac::FrameMacKey;
 use super::probe::Probe;
 use super::sampler::Sampler;
 use super::subtitles::Subtitles;
 use super::{FRAME_TIMEOUT, Ffmpeg, file_command};
-use crate::attributes::Attributes;
 use crate::ids::frame_id;
 use crate::kind::extension;
-use crate::originals::FrameMacKey;
 use crate::sources::container::{Part, frame_attributes};
 use crate::sources::file_stat::hash_file;
 use crate::sources::listing::SourceFile;

@@ -5,6 +5,7 @@
 pub(crate) mod decoder;
 pub(crate) mod file;
 mod frame;
+pub(crate) mod frame_mac;
 mod messages;
 mod probe;
 pub(crate) mod sampler;

@@ -3,13 +3,12 @@
 use std::path::Path;
 
 use omma_client::proto::attribute_value::Kind;
-use omma_common::file_attributes::{SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
+use omma_common::file_attributes::{Attributes, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
 use omma_common::frames::DURATION;
 use omma_decode::{FileMetadata, location_metadata, parse_time, read_xmp_sidecar};
 use serde_json::{Value, json};
 
 use super::{FRAME_TIMEOUT, Ffmpeg, file_command, run};
-use crate::attributes::Attributes;
 use crate::sources::name_date::infer_capture_time;
 use crate::sources::sidecars::merge_all;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use omma_common::frames::MAX_SUBTITLE_BYTES;
 
 use super::{Ffmpeg, file_command, run};
-use crate::attributes::text::decode;
+use crate::encoding::decode;
 use crate::kind::extension;
 
 /// The maximum size of one track or sidecar.

@@ -4,28 +4,29 @@ use std::io::{Error, Result};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::xattrs::Xattrs;
-use crate::sources::file_stat::hash_file;
+use omma_sync::hash_file;
+
+use crate::xattrs::Xattrs;
 
 /// The largest file that is read into memory, in bytes.
 const MAX_READ_BYTES: u64 = 1 << 30;
 
 /// The content digest and metadata of a file at one point in time.
 #[derive(Debug, Clone)]
-pub(super) struct FileSnapshot {
-    pub(super) path: PathBuf,
-    pub(super) stat: Stat,
-    pub(super) digest: blake3::Hash,
-    pub(super) xattrs: Xattrs,
+pub(crate) struct FileSnapshot {
+    pub(crate) path: PathBuf,
+    pub(crate) stat: Stat,
+    pub(crate) digest: blake3::Hash,
+    pub(crate) xattrs: Xattrs,
 }
 
 /// The inode metadata of a file. Any change to the file, even to an extended attribute, updates `ctime`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Stat {
+pub(crate) struct Stat {
     device: u64,
     inode: u64,
-    pub(super) hard_links: u64,
-    pub(super) bytes: u64,
+    pub(crate) hard_links: u64,
+    pub(crate) bytes: u64,
     /// The modification time, in seconds and nanoseconds.
     mtime: (i64, i64),
     /// The status change time, in seconds and nanoseconds.
@@ -34,7 +35,7 @@ pub(super) struct Stat {
 
 impl Stat {
     /// Reads the metadata of a regular file, following links.
-    pub(super) fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         let metadata = path.metadata()?;
         if !metadata.is_file() {
             return Err(Error::other(format!("{} is not a regular file", path.display())));
@@ -53,13 +54,13 @@ impl Stat {
     ///
     /// Normally the device and inode numbers must match. Two mounts of a network share report different devices for the
     /// same file, so an equal inode number and `ctime` also count as a match.
-    pub(super) fn is_same_file(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_file(&self, other: &Self) -> bool {
         self.inode == other.inode && (self.device == other.device || self.ctime == other.ctime)
     }
 }
 
 impl FileSnapshot {
-    pub(super) fn take(path: &Path) -> Result<Self> {
+    pub(crate) fn take(path: &Path) -> Result<Self> {
         // The metadata is read first, so that `is_unchanged` detects a write during the other reads.
         let stat = Stat::read(path)?;
         Ok(Self {
@@ -70,11 +71,11 @@ impl FileSnapshot {
         })
     }
 
-    pub(super) fn is_unchanged(&self) -> bool {
+    pub(crate) fn is_unchanged(&self) -> bool {
         Stat::read(&self.path).is_ok_and(|current| current == self.stat)
     }
 
-    pub(super) fn read_content(&self) -> Result<Vec<u8>> {
+    pub(crate) fn read_content(&self) -> Result<Vec<u8>> {
         if self.stat.bytes > MAX_READ_BYTES {
             return Err(Error::other("it is too large to be compared"));
         }

@@ -10,9 +10,10 @@ use std::io::{Read, Result};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::listing::{self, EntryKind};
-use super::names::{is_file_manager_data, normalized_name};
-use crate::kind::extension;
+use omma_sync::kind::extension;
+
+use crate::listing::{self, EntryKind};
+use crate::names::{is_file_manager_data, normalized_name};
 
 /// Suffixes of package extensions. They match `.photoslibrary`, `.aplibrary`, `.cocatalog` and `.fcpbundle`, for
 /// example.
@@ -97,15 +98,15 @@ const STICKY_BIT: u32 = 0o1000;
 
 /// The standard folders of the user who runs the command.
 #[derive(Debug, Clone, Default)]
-pub(super) struct UserFolders {
+pub(crate) struct UserFolders {
     /// The canonical path of the home folder.
-    pub(super) home: Option<PathBuf>,
-    pub(super) config: Option<PathBuf>,
-    pub(super) data: Option<PathBuf>,
+    pub(crate) home: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) data: Option<PathBuf>,
 }
 
 impl UserFolders {
-    pub(super) fn from_environment() -> Self {
+    pub(crate) fn from_environment() -> Self {
         let variable = |name: &str| {
             let value = std::env::var_os(name).map(PathBuf::from);
             value.filter(|path| path.is_absolute())
@@ -121,7 +122,7 @@ impl UserFolders {
     /// Returns true for the root, the home folder and its ancestors, and shared temporary folders such as `/tmp`, which
     /// are recognized by their sticky bit. These folders never count as libraries: a `.git` folder for dotfiles in the
     /// home folder does not mean that Git manages all photos below it.
-    pub(super) fn is_general_purpose(&self, folder: &Path) -> bool {
+    pub(crate) fn is_general_purpose(&self, folder: &Path) -> bool {
         folder.parent().is_none()
             || self.home.as_ref().is_some_and(|home| home.starts_with(folder))
             || folder
@@ -130,7 +131,7 @@ impl UserFolders {
     }
 
     /// Returns the default catalog folders of applications that manage images anywhere on the disk.
-    pub(super) fn catalog_folders(&self) -> Vec<PathBuf> {
+    pub(crate) fn catalog_folders(&self) -> Vec<PathBuf> {
         let locations = [
             (&self.config, "darktable"),
             (&self.data, "shotwell/data"),
@@ -148,13 +149,13 @@ impl UserFolders {
 }
 
 /// Finds the library that contains a file, and examines each folder only once.
-pub(super) struct LibraryDetector {
+pub(crate) struct LibraryDetector {
     user_folders: UserFolders,
     evidence_by_folder: HashMap<PathBuf, Option<PathBuf>>,
 }
 
 impl LibraryDetector {
-    pub(super) fn new(user_folders: UserFolders) -> Self {
+    pub(crate) fn new(user_folders: UserFolders) -> Self {
         Self {
             user_folders,
             evidence_by_folder: HashMap::new(),
@@ -164,7 +165,7 @@ impl LibraryDetector {
     /// Checks whether `file` is in a library. If so, returns the evidence: the path of the package, database or marker.
     ///
     /// All ancestors of the file count, including those above the indexed folder. `file` must have a canonical parent.
-    pub(super) fn find_evidence(&mut self, file: &Path) -> Result<Option<PathBuf>> {
+    pub(crate) fn find_evidence(&mut self, file: &Path) -> Result<Option<PathBuf>> {
         for folder in file.ancestors().skip(1) {
             if !self.evidence_by_folder.contains_key(folder) {
                 let evidence = self.find_evidence_in_folder(folder)?;
@@ -230,7 +231,7 @@ fn has_database_extension(path: &Path) -> bool {
 }
 
 /// Returns true if a regular file is named like a database, or begins like an SQLite database.
-pub(super) fn is_database(file: &Path) -> bool {
+pub(crate) fn is_database(file: &Path) -> bool {
     if has_database_extension(file) {
         return true;
     }
@@ -244,7 +245,7 @@ pub(super) fn is_database(file: &Path) -> bool {
 }
 
 /// Returns the files directly in `folder` that are named like databases. Opens no file.
-pub(super) fn list_databases(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn list_databases(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries
         .map(|entry| entry.path())

@@ -13,7 +13,7 @@ use aho_corasick::AhoCorasick;
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::names::{self, normalized_name, normalized_stem};
+use crate::names::{self, normalized_name, normalized_stem};
 
 /// The largest document that is searched, in bytes.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 30;
@@ -30,7 +30,7 @@ const REPORT_MARKERS: [&str; 3] = ["preferred_id", "redundant_files", "\"sidecar
 /// A search term: one way in which a document may refer to the file `2024/a.jpg`. The strings are normalized to
 /// lowercase and Unicode NFC.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Term {
+pub(crate) enum Term {
     /// `a`, as in the ID column of a table.
     Stem(String),
     /// `a.jpg`.
@@ -43,19 +43,19 @@ pub(super) enum Term {
 
 impl Term {
     /// Returns the terms that name `file` itself: all but [`Term::Folder`].
-    pub(super) fn for_file(file: &Path) -> [Self; 3] {
+    pub(crate) fn for_file(file: &Path) -> [Self; 3] {
         let name = normalized_name(file);
         let path = format!("{}/{name}", normalized_name(names::parent(file)));
         [Self::Path(path), Self::Name(name), Self::Stem(normalized_stem(file))]
     }
 
-    pub(super) fn for_folder_of(file: &Path) -> Self {
+    pub(crate) fn for_folder_of(file: &Path) -> Self {
         Self::Folder(normalized_name(names::parent(file)))
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(crate) enum Format {
     /// Names only match as whole words.
     Text,
     /// Names match anywhere, because databases store adjacent values without a separator.
@@ -65,7 +65,7 @@ pub(super) enum Format {
 }
 
 impl Format {
-    pub(super) fn sniff(document: &Path) -> Result<Self> {
+    pub(crate) fn sniff(document: &Path) -> Result<Self> {
         let mut header = Vec::new();
         File::open(document)?.take(SNIFFED_BYTES).read_to_end(&mut header)?;
 
@@ -82,14 +82,14 @@ impl Format {
 }
 
 /// Finds the terms for a fixed set of files in documents.
-pub(super) struct MentionScanner {
+pub(crate) struct MentionScanner {
     automaton: AhoCorasick,
     /// The term of each pattern in the automaton.
     terms: Vec<Term>,
 }
 
 impl MentionScanner {
-    pub(super) fn new(files: &[PathBuf]) -> Result<Self> {
+    pub(crate) fn new(files: &[PathBuf]) -> Result<Self> {
         let mut patterns = BTreeSet::new();
         for file in files {
             let name = file.file_name().unwrap_or_default().to_string_lossy();
@@ -118,7 +118,7 @@ impl MentionScanner {
     }
 
     /// Returns the terms that occur in a document. Reads it once, in chunks.
-    pub(super) fn scan(&self, document: &Path, format: Format) -> Result<HashSet<&Term>> {
+    pub(crate) fn scan(&self, document: &Path, format: Format) -> Result<HashSet<&Term>> {
         let mut file = File::open(document)?;
         if file.metadata()?.len() > MAX_DOCUMENT_BYTES {
             return Err(Error::other("the file is too large to be searched"));
@@ -210,7 +210,7 @@ fn escape_json(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clean::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     #[test]
     fn chunk_boundaries_neither_hide_nor_invent_a_name() {

@@ -31,11 +31,11 @@ const SYSTEM_ATTRIBUTES: [&str; 11] = [
 
 /// The extended attributes of a file: values by name.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Xattrs(BTreeMap<Vec<u8>, Vec<u8>>);
+pub(crate) struct Xattrs(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl Xattrs {
     /// Reads all attributes of a file. The result is empty if the file system does not support any.
-    pub(super) fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         let list_bytes = match listxattr_query(path) {
             Ok(0) | Err(Errno::NOTSUP) => return Ok(Self::default()),
             result => result?,
@@ -57,7 +57,7 @@ impl Xattrs {
     }
 
     /// Returns the names of the attributes that `other` lacks or has with a different value. Ignores system attributes.
-    pub(super) fn missing_from(&self, other: &Self) -> Vec<String> {
+    pub(crate) fn missing_from(&self, other: &Self) -> Vec<String> {
         self.0
             .iter()
             .filter(|(name, value)| !is_system_attribute(name) && other.0.get(*name) != Some(*value))
@@ -67,7 +67,7 @@ impl Xattrs {
 
     /// Sets these attributes on the new file at `path`. Fails if any attribute other than a system attribute cannot be
     /// read back.
-    pub(super) fn write(&self, path: &Path) -> Result<()> {
+    pub(crate) fn write(&self, path: &Path) -> Result<()> {
         // First remove extra attributes, such as an access control list that the new file inherited from its folder.
         for name in Self::read(path)?.0.keys() {
             if !is_system_attribute(name) && !self.0.contains_key(name) {
@@ -98,7 +98,7 @@ fn is_system_attribute(name: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clean::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     fn xattrs(pairs: &[(&str, &str)]) -> Xattrs {
         let attributes = pairs

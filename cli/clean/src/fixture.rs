@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{XattrFlags, setxattr};
 use tempfile::TempDir;
 
-pub(super) struct Fixture {
+pub(crate) struct Fixture {
     /// The canonical path of the folder.
-    pub(super) root: PathBuf,
+    pub(crate) root: PathBuf,
     _folder: TempDir,
 }
 
 impl Fixture {
     /// Creates a folder with the given files, each with different content.
-    pub(super) fn new(files: &[&str]) -> Self {
+    pub(crate) fn new(files: &[&str]) -> Self {
         let fixture = Self::in_folder(&std::env::temp_dir());
         for (position, file) in files.iter().enumerate() {
             fixture.write(file, format!("content {position}"));
@@ -21,7 +21,7 @@ impl Fixture {
         fixture
     }
 
-    pub(super) fn in_folder(parent: &Path) -> Self {
+    pub(crate) fn in_folder(parent: &Path) -> Self {
         let folder = tempfile::Builder::new().prefix("omma").tempdir_in(parent).unwrap();
         // Use a subfolder with a fixed name. The checks that decide whether a file is safe to remove look at folder
         // names, so the random name of the temporary folder could trigger one of them by accident.
@@ -30,17 +30,17 @@ impl Fixture {
         Self { root, _folder: folder }
     }
 
-    pub(super) fn path(&self, file: &str) -> PathBuf {
+    pub(crate) fn path(&self, file: &str) -> PathBuf {
         self.root.join(file)
     }
 
-    pub(super) fn write(&self, file: &str, content: impl AsRef<[u8]>) {
+    pub(crate) fn write(&self, file: &str, content: impl AsRef<[u8]>) {
         let path = self.path(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, content).unwrap();
     }
 
-    pub(super) fn set_xattr(&self, file: &str, name: &str, value: &str) {
+    pub(crate) fn set_xattr(&self, file: &str, name: &str, value: &str) {
         setxattr(self.path(file), name, value.as_bytes(), XattrFlags::empty()).unwrap();
     }
 }

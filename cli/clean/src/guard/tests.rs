@@ -1,8 +1,8 @@
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::clean::fixture::Fixture;
-use crate::clean::libraries::UserFolders;
+use crate::fixture::Fixture;
+use crate::libraries::UserFolders;
 
 const KEPT: &str = "kept/original.jpg";
 

@@ -12,7 +12,10 @@ use crate::lookup::images_by_id;
 const MAX_LOOKUP_IMAGES: usize = 32;
 
 /// Sets the `rename_token` of each image. It stays empty if the image's content has changed meanwhile.
-pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
+///
+/// # Errors
+/// Fails if a lookup fails.
+pub async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Image>) -> Result<(), ClientError> {
     let options = ReadOptions {
         include_rename_token: true,
         include_absent: true,

@@ -11,22 +11,22 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use omma_sync::hash_file;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use super::names::parent;
-use super::snapshot::Stat;
-use super::xattrs::Xattrs;
-use crate::sources::file_stat::hash_file;
+use crate::names::parent;
+use crate::snapshot::Stat;
+use crate::xattrs::Xattrs;
 
 /// The bytes that are percent-encoded in the path of a `.trashinfo` file.
 const TRASH_INFO_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// The planned move of one file. The paths are not `PathBuf`s, because serde rejects those unless they are UTF-8.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Move {
+pub(crate) struct Move {
     source: OsString,
     destination: OsString,
     /// The `.trashinfo` file that tells a file manager where the file came from.
@@ -37,7 +37,7 @@ pub(super) struct Move {
 
 /// The result of [`Move::revert`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RevertOutcome {
+pub(crate) enum RevertOutcome {
     Restored,
     /// The file was never moved, or is already back.
     InPlace,
@@ -47,7 +47,7 @@ pub(super) enum RevertOutcome {
 
 /// Moves an image file and its sidecars (companion files, such as `a.xmp` for `a.jpg`). If one move fails, the earlier
 /// moves are reverted.
-pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
+pub(crate) fn apply_all(moves: &[Move]) -> Result<()> {
     for (index, file_move) in moves.iter().enumerate() {
         if let Err(error) = file_move.apply() {
             for applied_move in &moves[..index] {
@@ -61,7 +61,7 @@ pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
 }
 
 impl Move {
-    pub(super) fn new(source: &Path, destination: PathBuf, trash_info: Option<PathBuf>, digest: blake3::Hash) -> Self {
+    pub(crate) fn new(source: &Path, destination: PathBuf, trash_info: Option<PathBuf>, digest: blake3::Hash) -> Self {
         Self {
             source: source.into(),
             destination: destination.into(),
@@ -70,30 +70,30 @@ impl Move {
         }
     }
 
-    pub(super) fn source(&self) -> &Path {
+    pub(crate) fn source(&self) -> &Path {
         Path::new(&self.source)
     }
 
-    pub(super) fn destination(&self) -> &Path {
+    pub(crate) fn destination(&self) -> &Path {
         Path::new(&self.destination)
     }
 
     /// Returns the paths of the files that the move creates.
-    pub(super) fn created_paths(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn created_paths(&self) -> impl Iterator<Item = &Path> {
         std::iter::once(&self.destination)
             .chain(&self.trash_info)
             .map(Path::new)
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         !exists(self.source()) && exists(self.destination())
     }
 
-    pub(super) fn is_at_source(&self) -> bool {
+    pub(crate) fn is_at_source(&self) -> bool {
         self.has_content(self.source())
     }
 
-    pub(super) fn is_at_destination(&self) -> bool {
+    pub(crate) fn is_at_destination(&self) -> bool {
         self.has_content(self.destination())
     }
 
@@ -103,7 +103,7 @@ impl Move {
             && hash_file(path).is_ok_and(|digest| digest == self.digest)
     }
 
-    pub(super) fn apply(&self) -> Result<()> {
+    pub(crate) fn apply(&self) -> Result<()> {
         let result = self
             .write_trash_info()
             .and_then(|()| self.transfer(self.source(), self.destination()));
@@ -117,7 +117,7 @@ impl Move {
     ///
     /// # Errors
     /// Fails if the file's old name is taken, or if the file cannot be moved. It then stays at its destination.
-    pub(super) fn revert(&self) -> Result<RevertOutcome> {
+    pub(crate) fn revert(&self) -> Result<RevertOutcome> {
         // Remove any incomplete copy that a killed process has left behind.
         for path in [self.source(), self.destination()] {
             let _ = std::fs::remove_file(partial_path(path));
@@ -270,12 +270,12 @@ fn copy_permissions_and_times(original: &Metadata, copy: &File) -> Result<()> {
 }
 
 /// Returns true if there is any entry at `path`, even a broken link.
-pub(super) fn exists(path: &Path) -> bool {
+pub(crate) fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
 /// Makes the entries of a folder durable, on the file systems that support it.
-pub(super) fn sync_folder(folder: &Path) {
+pub(crate) fn sync_folder(folder: &Path) {
     let _ = File::open(folder).and_then(|folder| folder.sync_all());
 }
 

@@ -17,12 +17,13 @@ use std::collections::{HashMap, HashSet};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-use super::SkipReason;
-use super::libraries::{UserFolders, is_database, list_databases};
-use super::listing::{self, Entry, EntryKind, Listing};
-use super::mentions::{Format, MentionScanner, Term};
-use super::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
-use crate::kind::extension;
+use omma_sync::kind::extension;
+
+use crate::libraries::{UserFolders, is_database, list_databases};
+use crate::listing::{self, Entry, EntryKind, Listing};
+use crate::mentions::{Format, MentionScanner, Term};
+use crate::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
+use crate::skipped::SkipReason;
 
 /// The number of folders above an indexed folder that may belong to the same dataset.
 const LEVELS_ABOVE_ROOT: usize = 3;
@@ -56,12 +57,12 @@ const BINARY_TABLE_EXTENSIONS: [&str; 10] = [
 ];
 
 /// The folders that a scan covers.
-pub(super) struct ScanScope<'a> {
+pub(crate) struct ScanScope<'a> {
     /// The canonical paths of the indexed folders.
-    pub(super) roots: Vec<PathBuf>,
+    pub(crate) roots: Vec<PathBuf>,
     /// The canonical paths of folders to leave out, such as the destination of the moves.
-    pub(super) excluded: Vec<PathBuf>,
-    pub(super) user_folders: &'a UserFolders,
+    pub(crate) excluded: Vec<PathBuf>,
+    pub(crate) user_folders: &'a UserFolders,
 }
 
 /// A database, and the terms that occur in it.
@@ -78,7 +79,7 @@ struct SameStemFile {
 
 /// The files that depend on the candidates.
 #[derive(Default)]
-pub(super) struct DependencyScan {
+pub(crate) struct DependencyScan {
     /// The canonical paths that symbolic links lead to.
     link_targets: HashSet<PathBuf>,
     catalogs: Vec<Catalog>,
@@ -102,7 +103,7 @@ enum Dependent {
 
 impl DependencyScan {
     /// Walks `scope` once. The paths of the `candidates` must have canonical parents.
-    pub(super) fn run(scope: &ScanScope<'_>, candidates: &[PathBuf]) -> Result<Self> {
+    pub(crate) fn run(scope: &ScanScope<'_>, candidates: &[PathBuf]) -> Result<Self> {
         if candidates.is_empty() {
             return Ok(Self::default());
         }
@@ -132,12 +133,12 @@ impl DependencyScan {
         Ok(walk.finish())
     }
 
-    pub(super) fn is_link_target(&self, file: &Path) -> bool {
+    pub(crate) fn is_link_target(&self, file: &Path) -> bool {
         self.link_targets.contains(file)
     }
 
     /// Returns a database that contains both the name of `image` and the name of its folder.
-    pub(super) fn find_catalog(&self, image: &Path) -> Option<&Path> {
+    pub(crate) fn find_catalog(&self, image: &Path) -> Option<&Path> {
         let name = Term::Name(normalized_name(image));
         let folder = Term::for_folder_of(image);
         self.catalogs
@@ -150,7 +151,7 @@ impl DependencyScan {
     ///
     /// `kept` is the copy that stays in place of `image`. `is_duplicate` identifies the files in the image's group of
     /// duplicates, including `kept`. Those files are copies of the image, and not its companions.
-    pub(super) fn find_dependent(
+    pub(crate) fn find_dependent(
         &self,
         image: &Path,
         kept: &Path,

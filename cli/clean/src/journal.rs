@@ -10,18 +10,16 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use omma_client::proto::{Collection, Image};
+use omma_sync::{SyncError, collection_key, hashed_name, unix_nanos, write_atomically};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::moves::{Move, sync_folder};
-use super::names;
-use crate::error::SyncError;
-use crate::sources::file_stat::unix_nanos;
-use crate::state::state_files::{collection_key, hashed_name, write_atomically};
+use crate::moves::{Move, sync_folder};
+use crate::names;
 
 /// The recorded runs of one collection, and of earlier collections with its name. A run can be in two collections'
 /// journals, so all journals share one lock, which keeps other processes out.
-pub(super) struct Journal {
+pub(crate) struct Journal {
     folder: PathBuf,
     collection_key: String,
     name_hash: String,
@@ -30,15 +28,15 @@ pub(super) struct Journal {
 
 /// One execution of `omma duplicates clean`, stored as a JSON file.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Run {
+pub(crate) struct Run {
     #[serde(skip)]
     path: PathBuf,
-    pub(super) state: RunState,
-    pub(super) entries: Vec<Entry>,
+    pub(crate) state: RunState,
+    pub(crate) entries: Vec<Entry>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum RunState {
+pub(crate) enum RunState {
     /// The run is in progress or was interrupted. An image file may have been moved while its sidecars (companion
     /// files, such as XMP) are still in place, and its image is still in the collection.
     Started,
@@ -50,18 +48,18 @@ pub(super) enum RunState {
 
 /// An image and the moves of its files.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     /// The image's ID, attributes and etag, as a protobuf message in Base64.
     image: String,
     /// The move of the image file, followed by the moves of its sidecars.
-    pub(super) moves: Vec<Move>,
+    pub(crate) moves: Vec<Move>,
     /// For a video, the positions of its stored frames. They depend on the flags with which it was indexed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) frame_positions: Option<Vec<Duration>>,
+    pub(crate) frame_positions: Option<Vec<Duration>>,
 }
 
 impl Entry {
-    pub(super) fn new(image: &Image, moves: Vec<Move>, frame_positions: Option<Vec<Duration>>) -> Self {
+    pub(crate) fn new(image: &Image, moves: Vec<Move>, frame_positions: Option<Vec<Duration>>) -> Self {
         let image = Image {
             id: image.id.clone(),
             attributes: image.attributes.clone(),
@@ -76,25 +74,25 @@ impl Entry {
     }
 
     /// Returns the image's ID, attributes and etag.
-    pub(super) fn image(&self) -> Image {
+    pub(crate) fn image(&self) -> Image {
         let bytes = BASE64_STANDARD.decode(&self.image).unwrap_or_default();
         Image::decode(bytes.as_slice()).unwrap_or_default()
     }
 
     /// Returns true if the image file has left its folder and is at its destination.
-    pub(super) fn is_moved(&self) -> bool {
+    pub(crate) fn is_moved(&self) -> bool {
         self.moves.first().is_some_and(Move::is_done)
     }
 
     /// Returns true if any file of the entry is at its destination.
-    pub(super) fn has_file_at_destination(&self) -> bool {
+    pub(crate) fn has_file_at_destination(&self) -> bool {
         self.moves.iter().any(Move::is_at_destination)
     }
 }
 
 impl Journal {
     /// Opens and locks the journal of a collection in Omma's cache folder.
-    pub(super) fn open(collection: &Collection) -> Result<Self, SyncError> {
+    pub(crate) fn open(collection: &Collection) -> Result<Self, SyncError> {
         let cache = omma_common::cache::folder()
             .ok_or_else(|| SyncError::Usage("there is no folder for the journal: set OMMA_CACHE".to_owned()))?;
         Self::open_in(&cache, collection)
@@ -122,7 +120,7 @@ impl Journal {
     }
 
     /// Durably records a new run. No file may be moved before this has succeeded.
-    pub(super) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
+    pub(crate) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
         let start_time = unix_nanos(SystemTime::now());
         let file_name = format!("{start_time:020}.{}.{}.json", self.collection_key, self.name_hash);
         let run = Run {
@@ -136,7 +134,7 @@ impl Journal {
 
     /// Returns the interrupted runs of this collection. Runs of other collections with the same name are ignored,
     /// because their etags are not valid for this one.
-    pub(super) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
+    pub(crate) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
         let mut runs = self.runs()?;
         runs.retain(|run| run.state == RunState::Started && self.is_own_run(&run.path));
         Ok(runs)
@@ -147,7 +145,7 @@ impl Journal {
     ///
     /// If an earlier undo could not find a run's files and they are all still missing, that run has the lowest
     /// priority. Otherwise it would be chosen every time, and older runs could never be undone.
-    pub(super) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {
+    pub(crate) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {
         let priority = |run: &Run| {
             let can_progress =
                 run.state != RunState::FilesMissing || run.entries.iter().any(Entry::has_file_at_destination);
@@ -189,12 +187,12 @@ impl Run {
         Ok(run)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Replaces the run's file atomically, or removes it if the run has no entries.
-    pub(super) fn save(&self) -> Result<(), SyncError> {
+    pub(crate) fn save(&self) -> Result<(), SyncError> {
         self.write()
             .map_err(SyncError::io(format!("write the journal {}", self.path.display())))
     }
@@ -215,7 +213,7 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clean::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     fn open(fixture: &Fixture, name: &str, created_at: i64) -> Journal {
         let collection = Collection {

@@ -8,14 +8,13 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-use super::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
-use crate::kind::{self, FileKind};
-use crate::sources::file_stat::FileStat;
-use crate::sources::listing::SourceFile;
-use crate::sources::{live_photo, sidecars};
+use omma_sync::kind::{self, FileKind};
+use omma_sync::{FileStat, SourceFile, sidecars};
+
+use crate::names::{self, name_without_dot_prefix, normalized_name, normalized_stem};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum EntryKind {
+pub(crate) enum EntryKind {
     Folder,
     /// An image, a video or an archive, in any format.
     Media,
@@ -26,15 +25,15 @@ pub(super) enum EntryKind {
 }
 
 #[derive(Debug)]
-pub(super) struct Entry {
-    pub(super) path: PathBuf,
+pub(crate) struct Entry {
+    pub(crate) path: PathBuf,
     /// For a link, the kind of its target.
-    pub(super) kind: EntryKind,
-    pub(super) is_link: bool,
+    pub(crate) kind: EntryKind,
+    pub(crate) is_link: bool,
 }
 
 /// Lists a folder in order of name, skipping file manager files such as `.DS_Store` and `Thumbs.db`.
-pub(super) fn list(folder: &Path) -> Result<Vec<Entry>> {
+pub(crate) fn list(folder: &Path) -> Result<Vec<Entry>> {
     let with_path = |error: Error| Error::new(error.kind(), format!("{}: {error}", folder.display()));
 
     let mut entries = Vec::new();
@@ -78,14 +77,14 @@ fn is_apple_double(path: &Path) -> bool {
 
 /// A file or folder that belongs to an image in the same folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Attachment {
-    pub(super) path: PathBuf,
-    pub(super) role: AttachmentRole,
+pub(crate) struct Attachment {
+    pub(crate) path: PathBuf,
+    pub(crate) role: AttachmentRole,
 }
 
 /// How an attachment relates to its image, which determines whether it is moved to the trash with the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AttachmentRole {
+pub(crate) enum AttachmentRole {
     /// Describes this image and no other, so it moves with the image.
     Sidecar,
     /// Another image whose name extends this one's, such as `a-edited.jpg`. It stays in place.
@@ -95,8 +94,8 @@ pub(super) enum AttachmentRole {
 }
 
 /// The contents of a folder, and which entries belong to which media files.
-pub(super) struct Listing {
-    pub(super) entries: Vec<Entry>,
+pub(crate) struct Listing {
+    pub(crate) entries: Vec<Entry>,
     /// For each entry, the indexes of the media files that it belongs to.
     owners: Vec<BTreeSet<usize>>,
     /// For each media file, the indexes of the entries that belong to it.
@@ -104,7 +103,7 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) fn read(folder: &Path) -> Result<Self> {
+    pub(crate) fn read(folder: &Path) -> Result<Self> {
         let entries = list(folder)?;
         let owners = find_owners(&entries);
 
@@ -125,7 +124,7 @@ impl Listing {
     }
 
     /// Returns true if the entry at `index` belongs to a media file in this folder.
-    pub(super) fn has_owner(&self, index: usize) -> bool {
+    pub(crate) fn has_owner(&self, index: usize) -> bool {
         !self.owners[index].is_empty()
     }
 
@@ -233,7 +232,7 @@ fn is_live_photo_video(path: &Path) -> bool {
     let Ok(metadata) = path.metadata() else {
         return false;
     };
-    live_photo::is_live_photo_video(&SourceFile {
+    omma_sync::is_live_photo_video(&SourceFile {
         path: path.to_owned(),
         name: path.to_owned(),
         stat: FileStat::from(&metadata),
@@ -243,11 +242,11 @@ fn is_live_photo_video(path: &Path) -> bool {
 
 /// A cache that lists each folder once.
 #[derive(Default)]
-pub(super) struct ListingCache(HashMap<PathBuf, Listing>);
+pub(crate) struct ListingCache(HashMap<PathBuf, Listing>);
 
 impl ListingCache {
     /// Returns the entries in the folder of `image` that belong to it, in order of name.
-    pub(super) fn attachments(&mut self, image: &Path) -> Result<Vec<Attachment>> {
+    pub(crate) fn attachments(&mut self, image: &Path) -> Result<Vec<Attachment>> {
         let folder = names::parent(image);
         if !self.0.contains_key(folder) {
             self.0.insert(folder.to_owned(), Listing::read(folder)?);

@@ -7,12 +7,11 @@ use omma_client::attributes::strings;
 use omma_cluster::duplicates::{FileAttributesView, FileQuality, find_extra_data};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
+use omma_sync::kind::{self, FileKind};
+use omma_sync::{ImageSizeLimits, infer_capture_time, sidecars};
 
-use super::SkipReason;
-use super::snapshot::FileSnapshot;
-use crate::kind::{self, FileKind};
-use crate::sources::prepare::ImageSizeLimits;
-use crate::sources::{name_date, sidecars};
+use crate::skipped::SkipReason;
+use crate::snapshot::FileSnapshot;
 
 /// Two dates that are at most this far apart may differ only by their time zones.
 const TIME_ZONE_TOLERANCE_SECONDS: i64 = 2 * 24 * 3600;
@@ -20,7 +19,7 @@ const TIME_ZONE_TOLERANCE_SECONDS: i64 = 2 * 24 * 3600;
 /// Checks that `kept` has all the pixels and metadata of `redundant`.
 ///
 /// A date in the redundant file's name counts as metadata if it is earlier than the kept file's date.
-pub(super) fn check_content(
+pub(crate) fn check_content(
     renderer: &mut Renderer,
     redundant: &FileSnapshot,
     kept: &FileSnapshot,
@@ -74,7 +73,7 @@ fn capture_time_seconds(metadata: &Attributes) -> Option<i64> {
 /// Returns the date in a file name such as `IMG_20240131.jpg`, in seconds since the Unix epoch.
 fn date_in_name(path: &Path) -> Option<i64> {
     let name = path.file_name()?.to_string_lossy();
-    capture_time_seconds(&name_date::infer_capture_time(&name))
+    capture_time_seconds(&infer_capture_time(&name))
 }
 
 /// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.

@@ -10,11 +10,12 @@ use std::io::{Error, Result};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use super::check::ApprovedFile;
-use super::folders::is_safe_relative_path;
-use super::libraries::UserFolders;
-use super::moves::{Move, exists};
-use super::snapshot::FileSnapshot;
+use omma_sync::is_safe_relative_path;
+
+use crate::check::ApprovedFile;
+use crate::libraries::UserFolders;
+use crate::moves::{Move, exists};
+use crate::snapshot::FileSnapshot;
 
 const IS_MACOS: bool = cfg!(target_os = "macos");
 /// The maximum number of files with the same original name in one destination folder.
@@ -23,7 +24,7 @@ const MAX_SAME_NAME_FILES: usize = 100_000;
 const MAX_NAME_BYTES: usize = 235;
 
 /// Assigns unused paths to the files of one run.
-pub(super) struct Destination {
+pub(crate) struct Destination {
     /// The canonical path of the folder, or `None` for the trash.
     folder: Option<PathBuf>,
     user_folders: UserFolders,
@@ -40,7 +41,7 @@ struct TargetFolders {
 
 impl Destination {
     /// Creates `folder` if it does not exist. Without a folder, files go to the trash.
-    pub(super) fn new(folder: Option<&Path>) -> Result<Self> {
+    pub(crate) fn new(folder: Option<&Path>) -> Result<Self> {
         if let Some(folder) = folder {
             std::fs::create_dir_all(folder)?;
         }
@@ -53,7 +54,7 @@ impl Destination {
 
     /// Plans the moves of an image file and its sidecars. If any of their names is taken at the destination, all get
     /// the same numeric prefix, such as `2-a.jpg` and `2-a.xmp`, so that the names still match.
-    pub(super) fn plan_moves(&mut self, approved_file: &ApprovedFile) -> Result<Vec<Move>> {
+    pub(crate) fn plan_moves(&mut self, approved_file: &ApprovedFile) -> Result<Vec<Move>> {
         let target_folders = self.target_folders(approved_file)?;
 
         for number in 1..=MAX_SAME_NAME_FILES {

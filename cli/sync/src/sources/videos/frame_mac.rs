@@ -28,7 +28,7 @@ impl FrameMacKey {
     }
 
     /// Derives the key of a video that has just been opened.
-    pub(super) fn from_file(file: &File) -> io::Result<Self> {
+    pub(crate) fn from_file(file: &File) -> io::Result<Self> {
         let mut hasher = blake3::Hasher::new_derive_key("omma video frame proof v1");
         hasher.update_reader(file.take(KEY_MATERIAL_BYTES))?;
         Ok(Self(hasher.finalize().into()))
@@ -41,7 +41,7 @@ impl FrameMacKey {
     }
 
     /// Whether a stored frame has a valid MAC. The comparison takes constant time.
-    pub(super) fn verifies(&self, frame: &Image) -> bool {
+    pub(crate) fn verifies(&self, frame: &Image) -> bool {
         let hex = FileAttributesView(&frame.file_attributes).string(FRAME_MAC);
         let mac = hex.and_then(|hex| blake3::Hash::from_hex(hex).ok());
         mac == Some(blake3::keyed_hash(&self.0, &frame.content_digest))

@@ -101,36 +101,36 @@ fn normalize(name: Option<&OsStr>) -> String {
 }
 
 /// Returns the normalized file name of `path`.
-pub(super) fn normalized_name(path: &Path) -> String {
+pub(crate) fn normalized_name(path: &Path) -> String {
     normalize(path.file_name())
 }
 
 /// Returns the normalized file name of `path`, without its extension.
-pub(super) fn normalized_stem(path: &Path) -> String {
+pub(crate) fn normalized_stem(path: &Path) -> String {
     normalize(path.file_stem())
 }
 
 /// Returns the normalized file name without a leading `.` or `._`, so that `._a.jpg` and `.a.xmp` match `a.jpg`.
-pub(super) fn name_without_dot_prefix(path: &Path) -> String {
+pub(crate) fn name_without_dot_prefix(path: &Path) -> String {
     let name = normalized_name(path);
     let visible = name.strip_prefix("._").or(name.strip_prefix('.'));
     visible.unwrap_or(&name).to_owned()
 }
 
 /// Returns the folder that contains `path`.
-pub(super) fn parent(path: &Path) -> &Path {
+pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
 /// Returns the prefixes of `name` that end where a word ends, longest first: `a_1.xmp`, `a_1`, `a`.
-pub(super) fn word_prefixes(name: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn word_prefixes(name: &str) -> impl Iterator<Item = &str> {
     let ends = name.rmatch_indices(|c: char| !c.is_alphanumeric());
     let shorter = ends.map(move |(end, _)| &name[..end]);
     std::iter::once(name).chain(shorter).filter(|prefix| !prefix.is_empty())
 }
 
 /// Returns every part of `name` that begins and ends at a word boundary.
-pub(super) fn word_substrings(name: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn word_substrings(name: &str) -> impl Iterator<Item = &str> {
     let separators = name.match_indices(|c: char| !c.is_alphanumeric());
     let suffixes = separators.map(move |(start, separator)| &name[start + separator.len()..]);
     std::iter::once(name).chain(suffixes).flat_map(word_prefixes)
@@ -158,7 +158,7 @@ fn words(name: &str) -> Vec<String> {
 /// Returns true for names such as `labels`, `gtFine`, `train_masks` and `0001_seg.png`.
 ///
 /// A name with three or more space-separated words, such as `Masks of Venice`, is treated as an album title instead.
-pub(super) fn is_annotation(path: &Path) -> bool {
+pub(crate) fn is_annotation(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if name.split(' ').count() > 2 {
         return false;
@@ -187,37 +187,37 @@ fn is_title_word(word: &str) -> bool {
 }
 
 /// Returns true for folders that get emptied, such as `.Trash-1000`, `$RECYCLE.BIN`, `Recently Deleted` and `.cache`.
-pub(super) fn is_trash_or_cache(folder: &Path) -> bool {
+pub(crate) fn is_trash_or_cache(folder: &Path) -> bool {
     let name = words(&normalized_name(folder)).concat();
     TRASH_AND_CACHE_FOLDERS.contains(&name.as_str()) || name.ends_with("cache")
 }
 
 /// Returns true for names such as `images`, `JPEGImages` and `train_imgs`.
-pub(super) fn is_image_folder(path: &Path) -> bool {
+pub(crate) fn is_image_folder(path: &Path) -> bool {
     let mut words = words(&normalized_name(path));
     words.retain(|word| !DATASET_SPLITS.contains(&word.as_str()));
     IMAGE_FOLDERS.contains(&words.concat().as_str())
 }
 
 /// Returns true for names such as `train2017` and `val.txt`.
-pub(super) fn is_dataset_split(path: &Path) -> bool {
+pub(crate) fn is_dataset_split(path: &Path) -> bool {
     DATASET_SPLITS.contains(&words(&normalized_stem(path)).concat().as_str())
 }
 
-pub(super) fn is_file_manager_data(path: &Path) -> bool {
+pub(crate) fn is_file_manager_data(path: &Path) -> bool {
     FILE_MANAGER_FILES.contains(&normalized_name(path).as_str())
 }
 
 /// Returns true for stems such as `img_0001` and `p1000001`, which cameras reuse for unrelated photos: a prefix of up
 /// to five characters, followed by at least three digits.
-pub(super) fn is_camera_stem(stem: &str) -> bool {
+pub(crate) fn is_camera_stem(stem: &str) -> bool {
     let number = stem.trim_start_matches(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '-');
     let prefix_length = stem.len() - number.len();
     (1..=5).contains(&prefix_length) && number.len() >= 3 && number.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Returns true if `suffix` is only a copy number, like the end of `beach-2` or `beach copy (3)`.
-pub(super) fn is_copy_number(suffix: &str) -> bool {
+pub(crate) fn is_copy_number(suffix: &str) -> bool {
     // `words` drops digits and punctuation, so a plain number has no words and passes too.
     words(suffix).iter().all(|word| word == "copy")
 }

@@ -6,13 +6,14 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use super::SkipReason;
-use super::dependencies::{DependencyScan, ScanScope};
-use super::libraries::LibraryDetector;
-use super::listing::{Attachment, AttachmentRole, ListingCache};
-use super::names::{is_dataset_split, is_trash_or_cache, normalized_name, parent};
-use super::snapshot::FileSnapshot;
-use crate::kind::extension;
+use omma_sync::kind::extension;
+
+use crate::dependencies::{DependencyScan, ScanScope};
+use crate::libraries::LibraryDetector;
+use crate::listing::{Attachment, AttachmentRole, ListingCache};
+use crate::names::{is_dataset_split, is_trash_or_cache, normalized_name, parent};
+use crate::skipped::SkipReason;
+use crate::snapshot::FileSnapshot;
 
 /// Whether a file may be moved if it has data that the kept copy lacks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -26,17 +27,17 @@ pub enum Strictness {
 
 /// The attachments of a movable image, as they were when they were checked.
 #[derive(Debug, Default)]
-pub(super) struct CheckedAttachments {
+pub(crate) struct CheckedAttachments {
     /// Everything in the image's folder that belongs to it.
-    pub(super) attachments: Vec<Attachment>,
+    pub(crate) attachments: Vec<Attachment>,
     /// The attachments that move with the image.
-    pub(super) sidecars: Vec<FileSnapshot>,
+    pub(crate) sidecars: Vec<FileSnapshot>,
     /// The kept file's identical copies of the image's attachments.
-    pub(super) kept_counterparts: Vec<FileSnapshot>,
+    pub(crate) kept_counterparts: Vec<FileSnapshot>,
 }
 
 /// Checks libraries, links, extended attributes, sidecars, and the files elsewhere that depend on an image.
-pub(super) struct FileSystemChecker {
+pub(crate) struct FileSystemChecker {
     strictness: Strictness,
     dependencies: DependencyScan,
     libraries: LibraryDetector,
@@ -47,7 +48,7 @@ pub(super) struct FileSystemChecker {
 impl FileSystemChecker {
     /// Scans `scope` for files that depend on the `candidates`, which are the redundant files. Only candidates may be
     /// passed to [`Self::check_movable`].
-    pub(super) fn new(scope: &ScanScope<'_>, candidates: &[PathBuf], strictness: Strictness) -> std::io::Result<Self> {
+    pub(crate) fn new(scope: &ScanScope<'_>, candidates: &[PathBuf], strictness: Strictness) -> std::io::Result<Self> {
         Ok(Self {
             strictness,
             dependencies: DependencyScan::run(scope, candidates)?,
@@ -58,7 +59,7 @@ impl FileSystemChecker {
     }
 
     /// Returns a snapshot of a file. Each file is read only once.
-    pub(super) fn snapshot(&mut self, path: &Path) -> std::io::Result<FileSnapshot> {
+    pub(crate) fn snapshot(&mut self, path: &Path) -> std::io::Result<FileSnapshot> {
         if let Some(snapshot) = self.snapshots.get(path) {
             return Ok(snapshot.clone());
         }
@@ -70,7 +71,7 @@ impl FileSystemChecker {
     /// Checks that moving `image` loses no data and breaks no other file, provided that `kept` stays.
     ///
     /// `is_duplicate` identifies the files in the image's group of duplicates.
-    pub(super) fn check_movable(
+    pub(crate) fn check_movable(
         &mut self,
         image: &FileSnapshot,
         kept: &FileSnapshot,

@@ -1,102 +1,21 @@
-//! Implements `omma duplicates clean`, which moves redundant copies of image files to the trash or to another folder.
-//! It runs on the machine that has the files.
-//!
-//! The server proposes pairs of a redundant image and the copy to keep, but it does not have the files, and knows
-//! nothing about the file system. A redundant file is therefore moved only if it passes all of these checks:
-//!
-//! - Both files exist, are distinct, and still have the indexed content (`check`).
-//! - The kept image has all attributes and user-supplied data of the redundant image (`check`).
-//! - No other application manages the file (`libraries`).
-//! - The kept file has the same extended attributes and sidecars, that is, companion files such as XMP (`guard`).
-//! - No link, annotation or document refers to the file (`dependencies`).
-//! - The kept file has the same pixels as the redundant file, and all of its embedded metadata (`loss`).
-//!
-//! [`Plan::execute`] records the planned moves in a journal, moves the files, and only then deletes the images from the
-//! collection. [`undo`] uses the journal to revert a run, even an interrupted one.
+//! Plans a cleanup, executes it, and completes one that was interrupted.
 
-mod check;
-mod dependencies;
-mod destination;
-#[cfg(test)]
-mod fixture;
-pub(crate) mod folders;
-mod guard;
-mod images;
-mod journal;
-mod libraries;
-mod listing;
-mod loss;
-mod mentions;
-mod moves;
-mod names;
-mod skipped;
-mod snapshot;
-mod undo;
-mod user_data;
-mod xattrs;
-
-use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Image};
+use omma_sync::ids::source_file_id;
+use omma_sync::{IndexedFolders, SyncError, run_blocking};
 
-use self::check::{ApprovedFile, PairChecker};
-use self::destination::Destination;
-use self::folders::IndexedFolders;
-pub use self::guard::Strictness;
-use self::images::ImagePair;
-use self::journal::{Entry, Journal, Run, RunState};
-use self::listing::ListingCache;
-pub use self::skipped::{SkipReason, SkippedFile};
-pub use self::undo::{UndoOutcome, undo};
-use crate::error::{SyncError, run_blocking};
-use crate::ids::source_file_id;
-
-/// An image whose file is proposed for removal, and the image that replaces it.
-#[derive(Debug, Clone)]
-pub struct DuplicatePair {
-    /// The ID of the image whose file is proposed for removal.
-    pub redundant_id: String,
-    /// The ID of the image whose file stays.
-    pub kept_id: String,
-    /// Whether the two images are equally good. If so, and only the kept file is in the selected folders, the pair is
-    /// swapped.
-    pub is_interchangeable: bool,
-    /// The server's reason for recommending a manual review of this pair, if any. Such a pair is only included if the
-    /// user has marked the image as a duplicate anyway, by hiding it from search results.
-    pub review_reason: Option<String>,
-    /// The IDs of all images in the same group of duplicates.
-    pub group: Arc<HashSet<String>>,
-}
-
-/// The user's choices for one run.
-#[derive(Debug, Clone, Default)]
-pub struct Options {
-    /// Only files in these folders are moved. If empty, all folders that this machine has indexed are selected.
-    pub folders: Vec<PathBuf>,
-    /// The folder that receives the files, or `None` for the trash.
-    pub destination: Option<PathBuf>,
-    /// Whether a file may be moved if it has data that the kept copy lacks.
-    pub strictness: Strictness,
-}
-
-/// An image file that has passed all checks.
-#[derive(Debug, Clone)]
-pub struct PlannedFile {
-    /// The ID of its image.
-    pub id: String,
-    /// Its path before the move.
-    pub path: PathBuf,
-    /// The path of the copy that is kept.
-    pub kept_path: PathBuf,
-    /// The files that move with it.
-    pub sidecars: Vec<PathBuf>,
-    /// The size of the file and its sidecars.
-    pub bytes: u64,
-}
+use crate::check::{self, ApprovedFile, Options, PairChecker, PlannedFile};
+use crate::destination::Destination;
+use crate::images::{self, DuplicatePair, ImagePair};
+use crate::journal::{Entry, Journal, Run, RunState};
+use crate::listing::ListingCache;
+use crate::moves;
+use crate::skipped::{SkipReason, SkippedFile};
 
 /// The files that can be moved, and those that cannot. Creating a plan changes nothing.
 pub struct Plan {

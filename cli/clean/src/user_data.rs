@@ -13,7 +13,7 @@ use prost::Message;
 
 /// The user-supplied data of an image, other than its regular attributes.
 #[derive(Debug)]
-pub(super) struct UserSuppliedData {
+pub(crate) struct UserSuppliedData {
     /// The file metadata that the user has supplied, such as bounding boxes or a caption.
     file_attributes: Attributes,
     /// The digest of each user-supplied embedding or text, by field.
@@ -23,7 +23,7 @@ pub(super) struct UserSuppliedData {
 impl UserSuppliedData {
     /// Decodes `Image.rename_token`, in which the server exports an image's user-supplied data so that a client can
     /// carry it over to a renamed file. Returns `None` if the token is invalid.
-    pub(super) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
+    pub(crate) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
         let values: Values = RenameToken::decode(rename_token).ok()?.values;
         let non_builtin_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED_ID);
 
@@ -37,7 +37,7 @@ impl UserSuppliedData {
 
     /// Describes the data that would be lost if only the image `kept` remained. `kept_data` is the user-supplied data
     /// of that image.
-    pub(super) fn missing_from(&self, kept: &Image, kept_data: &Self) -> Vec<String> {
+    pub(crate) fn missing_from(&self, kept: &Image, kept_data: &Self) -> Vec<String> {
         let mut missing = Vec::new();
         for (name, value) in &self.file_attributes {
             if kept.file_attributes.get(name) != Some(value) {

@@ -15,7 +15,7 @@ use crate::sources::listing::{FileSelection, canonical_parent, list_folder};
 use crate::state::state_files::indexed_folders;
 
 /// The folders that were indexed into one collection.
-pub(crate) struct IndexedFolders {
+pub struct IndexedFolders {
     roots: Vec<Root>,
     /// The canonical paths of the folders from which the user allows `omma duplicates clean` to move files. If empty,
     /// all folders are selected.
@@ -37,7 +37,7 @@ impl IndexedFolders {
     ///
     /// # Errors
     /// Fails if a selected folder does not exist, or if there is no folder at all.
-    pub(crate) fn load(collection: &Collection, selected_folders: &[PathBuf]) -> Result<Self, SyncError> {
+    pub fn load(collection: &Collection, selected_folders: &[PathBuf]) -> Result<Self, SyncError> {
         let selected_folders = selected_folders
             .iter()
             .map(|folder| folder.canonicalize().map_err(SyncError::read_error(folder)))
@@ -75,12 +75,13 @@ impl IndexedFolders {
         })
     }
 
-    pub(super) fn roots(&self) -> impl Iterator<Item = &Path> {
+    /// Returns the paths of the folders.
+    pub fn roots(&self) -> impl Iterator<Item = &Path> {
         self.roots.iter().map(|root| root.path.as_path())
     }
 
     /// Returns the existing files that may have this ID. Their parents are canonical, but a file may be a link.
-    pub(crate) fn paths_for_id(&self, id: &str) -> Vec<PathBuf> {
+    pub fn paths_for_id(&self, id: &str) -> Vec<PathBuf> {
         let mut paths: Vec<PathBuf> = self
             .roots
             .iter()
@@ -94,7 +95,7 @@ impl IndexedFolders {
     }
 
     /// Returns the IDs that an image file has: one for each indexed folder that contains it.
-    pub(super) fn ids_for_path(&self, file: &Path) -> impl Iterator<Item = String> {
+    pub fn ids_for_path(&self, file: &Path) -> impl Iterator<Item = String> {
         self.roots.iter().filter_map(move |root| {
             let relative = file.strip_prefix(&root.path).ok()?;
             Some(image_id(&root.prefix, relative))
@@ -102,12 +103,12 @@ impl IndexedFolders {
     }
 
     /// Returns true if the user allows moving the file at `path`.
-    pub(super) fn is_selected(&self, path: &Path) -> bool {
+    pub fn is_selected(&self, path: &Path) -> bool {
         self.selected_folders.is_empty() || self.selected_folders.iter().any(|folder| path.starts_with(folder))
     }
 
     /// Returns true if `omma index` would find the files in `folder`.
-    pub(super) fn would_index(&self, folder: &Path) -> bool {
+    pub fn would_index(&self, folder: &Path) -> bool {
         let canonical = folder
             .canonicalize()
             .unwrap_or_else(|_| canonical_parent(folder).join(folder.file_name().unwrap_or_default()));
@@ -157,6 +158,6 @@ impl Root {
 
 /// Returns whether `relative` stays inside any folder that it is joined to. This prevents path traversal through image
 /// IDs, which any writer can choose.
-pub(crate) fn is_safe_relative_path(relative: &Path) -> bool {
+pub fn is_safe_relative_path(relative: &Path) -> bool {
     relative.components().all(|part| matches!(part, Component::Normal(_)))
 }

@@ -10,37 +10,52 @@ use std::time::Duration;
 
 use omma_client::proto::Image;
 use omma_client::{ListOptions, Omma, ReadOptions};
+use omma_common::ids::parse_frame_id;
 use omma_common::limits::MAX_IDS;
+use omma_sync::ids::{container_id, source_file_id};
+use omma_sync::kind::may_have_pages;
+use omma_sync::{MAX_LOOKUP_IMAGES, SyncError, frame_attributes, rename_token};
 
-use super::journal::Run;
-use super::user_data::UserSuppliedData;
-use super::{DuplicatePair, SkipReason, SkippedFile};
-use crate::error::SyncError;
-use crate::ids::{container_id, parse_frame_id, source_file_id};
-use crate::kind::may_have_pages;
-use crate::lookup::MAX_LOOKUP_IMAGES;
-use crate::send::rename_token;
-use crate::sources::container::frame_attributes;
+use crate::journal::Run;
+use crate::skipped::{SkipReason, SkippedFile};
+use crate::user_data::UserSuppliedData;
+
+/// An image whose file is proposed for removal, and the image that replaces it.
+#[derive(Debug, Clone)]
+pub struct DuplicatePair {
+    /// The ID of the image whose file is proposed for removal.
+    pub redundant_id: String,
+    /// The ID of the image whose file stays.
+    pub kept_id: String,
+    /// Whether the two images are equally good. If so, and only the kept file is in the selected folders, the pair is
+    /// swapped.
+    pub is_interchangeable: bool,
+    /// The server's reason for recommending a manual review of this pair, if any. Such a pair is only included if the
+    /// user has marked the image as a duplicate anyway, by hiding it from search results.
+    pub review_reason: Option<String>,
+    /// The IDs of all images in the same group of duplicates.
+    pub group: Arc<HashSet<String>>,
+}
 
 /// A redundant image and the copy that is kept in its place, as currently stored. See [`DuplicatePair`].
-pub(super) struct ImagePair {
-    pub(super) redundant: Image,
-    pub(super) kept: Image,
+pub(crate) struct ImagePair {
+    pub(crate) redundant: Image,
+    pub(crate) kept: Image,
     /// Whether either image could be kept without losing any data in the collection.
-    pub(super) is_interchangeable: bool,
+    pub(crate) is_interchangeable: bool,
     /// Descriptions of the user-supplied data, such as embeddings and boxes, that only the redundant image has.
-    pub(super) lost_user_data: Vec<String>,
+    pub(crate) lost_user_data: Vec<String>,
     /// The server's reason for recommending a manual review of this pair, if any.
-    pub(super) review_reason: Option<String>,
+    pub(crate) review_reason: Option<String>,
     /// The IDs of all images in the same group of duplicates.
-    pub(super) group: Arc<HashSet<String>>,
+    pub(crate) group: Arc<HashSet<String>>,
 }
 
 /// Fetches the images of `pairs`. Drops a pair if either image has been deleted.
 ///
 /// Also returns the videos and multi-page files that must be skipped because one of their frames or pages has extra
 /// attributes. Undoing a cleanup restores only one set of attributes per file, so the extra attributes would be lost.
-pub(super) async fn fetch_pairs(
+pub(crate) async fn fetch_pairs(
     omma: &Omma,
     collection: &str,
     pairs: &[DuplicatePair],
@@ -108,7 +123,7 @@ pub(super) async fn fetch_pairs(
 
 /// Returns the names of the attributes of `image` that `other` lacks or has with a different value. Ignores the
 /// `video` and `second` attributes of a video frame.
-pub(super) fn unique_attributes<'a>(image: &'a Image, other: &'a Image) -> impl Iterator<Item = &'a String> {
+pub(crate) fn unique_attributes<'a>(image: &'a Image, other: &'a Image) -> impl Iterator<Item = &'a String> {
     let frame_position = frame_attributes(&image.id);
     image
         .attributes
@@ -156,7 +171,7 @@ async fn list_sibling_parts(omma: &Omma, collection: &str, id: &str) -> Result<V
 
 /// Returns the positions of all stored frames of the video that the image `id` comes from, in any order. Returns `None`
 /// if the image is not a video frame.
-pub(super) async fn fetch_frame_positions(
+pub(crate) async fn fetch_frame_positions(
     omma: &Omma,
     collection: &str,
     id: &str,
@@ -177,7 +192,7 @@ fn frame_position(id: &str) -> Option<Duration> {
 
 /// Deletes the images of the files that `run` has moved, including their other frames and pages.
 /// An image that was updated after the cleanup read it is not deleted.
-pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Result<(), SyncError> {
+pub(crate) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Result<(), SyncError> {
     let mut etags = Vec::new();
     for entry in &run.entries {
         let image = entry.image();

@@ -9,28 +9,54 @@ use std::time::Duration;
 
 use omma_client::proto::Image;
 use omma_decode::Renderer;
+use omma_sync::ids::{container_id, source_file_id};
+use omma_sync::kind::is_archive;
+use omma_sync::originals::original_digest;
+use omma_sync::{IndexedFolders, SyncError};
 
-use super::dependencies::ScanScope;
-use super::folders::IndexedFolders;
-use super::guard::{CheckedAttachments, FileSystemChecker, Strictness};
-use super::images::{ImagePair, unique_attributes};
-use super::libraries::UserFolders;
-use super::listing::ListingCache;
-use super::snapshot::FileSnapshot;
-use super::{Options, PlannedFile, SkipReason, SkippedFile, loss};
-use crate::error::SyncError;
-use crate::ids::{container_id, source_file_id};
-use crate::kind::is_archive;
-use crate::originals::original_digest;
+use crate::dependencies::ScanScope;
+use crate::guard::{CheckedAttachments, FileSystemChecker, Strictness};
+use crate::images::{ImagePair, unique_attributes};
+use crate::libraries::UserFolders;
+use crate::listing::ListingCache;
+use crate::loss;
+use crate::skipped::{SkipReason, SkippedFile};
+use crate::snapshot::FileSnapshot;
+
+/// The user's choices for one run.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// Only files in these folders are moved. If empty, all folders that this machine has indexed are selected.
+    pub folders: Vec<PathBuf>,
+    /// The folder that receives the files, or `None` for the trash.
+    pub destination: Option<PathBuf>,
+    /// Whether a file may be moved if it has data that the kept copy lacks.
+    pub strictness: Strictness,
+}
+
+/// An image file that has passed all checks.
+#[derive(Debug, Clone)]
+pub struct PlannedFile {
+    /// The ID of its image.
+    pub id: String,
+    /// Its path before the move.
+    pub path: PathBuf,
+    /// The path of the copy that is kept.
+    pub kept_path: PathBuf,
+    /// The files that move with it.
+    pub sidecars: Vec<PathBuf>,
+    /// The size of the file and its sidecars.
+    pub bytes: u64,
+}
 
 /// A file that has passed all checks.
-pub(super) struct ApprovedFile {
-    pub(super) planned: PlannedFile,
+pub(crate) struct ApprovedFile {
+    pub(crate) planned: PlannedFile,
     /// The image's record in the collection, which is deleted after the move, provided that its etag still matches. The
     /// etag is cleared to prevent the deletion if another file still needs the record.
-    pub(super) image: Image,
+    pub(crate) image: Image,
     /// For a video, the positions of its stored frames. They are fetched just before the move.
-    pub(super) frame_positions: Option<Vec<Duration>>,
+    pub(crate) frame_positions: Option<Vec<Duration>>,
     file: FileSnapshot,
     kept: FileSnapshot,
     /// The files in the same folder that are named after the redundant file, such as the sidecar `a.xmp` of `a.jpg`.
@@ -39,12 +65,12 @@ pub(super) struct ApprovedFile {
 
 impl ApprovedFile {
     /// Returns the files to move: the image file, and then its sidecars.
-    pub(super) fn files(&self) -> impl Iterator<Item = &FileSnapshot> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &FileSnapshot> {
         std::iter::once(&self.file).chain(&self.checked_attachments.sidecars)
     }
 
     /// Checks that no sidecar has appeared or disappeared. The user may have taken hours to confirm the plan.
-    pub(super) fn verify_attachments(&self, listings: &mut ListingCache) -> Result<(), SkipReason> {
+    pub(crate) fn verify_attachments(&self, listings: &mut ListingCache) -> Result<(), SkipReason> {
         if listings.attachments(&self.file.path)? != self.checked_attachments.attachments {
             return Err(SkipReason::Changed);
         }
@@ -52,7 +78,7 @@ impl ApprovedFile {
     }
 
     /// Checks that neither the files to move nor their kept copies have changed.
-    pub(super) fn verify_files(&self) -> Result<(), SkipReason> {
+    pub(crate) fn verify_files(&self) -> Result<(), SkipReason> {
         if !self.kept.is_unchanged()
             || !self
                 .checked_attachments
@@ -70,7 +96,7 @@ impl ApprovedFile {
 }
 
 /// Checks pairs of images against the files in the indexed folders.
-pub(super) struct PairChecker {
+pub(crate) struct PairChecker {
     folders: IndexedFolders,
     file_checker: FileSystemChecker,
     strictness: Strictness,
@@ -79,7 +105,7 @@ pub(super) struct PairChecker {
 
 impl PairChecker {
     /// Creates a checker. Scans the indexed folders for anything that depends on the redundant files of `pairs`.
-    pub(super) fn new(folders: IndexedFolders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
+    pub(crate) fn new(folders: IndexedFolders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
         let candidates: Vec<PathBuf> = pairs
             .iter()
             .flat_map(|pair| folders.paths_for_id(source_file_id(&pair.redundant.id)))
@@ -110,7 +136,7 @@ impl PairChecker {
     }
 
     /// Checks one pair. Returns `None` if the redundant file is outside the folders that the user has selected.
-    pub(super) fn check(&mut self, pair: &ImagePair) -> Result<Option<ApprovedFile>, SkipReason> {
+    pub(crate) fn check(&mut self, pair: &ImagePair) -> Result<Option<ApprovedFile>, SkipReason> {
         if is_archive_member(&pair.redundant) || is_archive_member(&pair.kept) {
             return Err(SkipReason::PartOfFile);
         }
@@ -223,7 +249,7 @@ fn check_no_stored_data_is_lost(pair: &ImagePair) -> Result<(), SkipReason> {
 
 /// Removes each file from `approved` that is also the kept copy of another pair, or is listed twice. This can happen
 /// because one file can be indexed under several IDs.
-pub(super) fn remove_conflicts(approved: &mut Vec<ApprovedFile>) -> Vec<SkippedFile> {
+pub(crate) fn remove_conflicts(approved: &mut Vec<ApprovedFile>) -> Vec<SkippedFile> {
     let mut claimed_paths: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept_path.clone()).collect();
     approved
         .extract_if(.., |file| !claimed_paths.insert(file.planned.path.clone()))

@@ -3,7 +3,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::*;
-use crate::clean::fixture::Fixture;
+use crate::fixture::Fixture;
 
 const CONTENT: &str = "image";
 
