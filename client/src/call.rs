@@ -25,7 +25,6 @@ use tonic::{Request, Response, Status};
 use tracing::Instrument;
 use uuid::Uuid;
 
-use crate::connect::Builder;
 use crate::error::{ClientError, Origin};
 use crate::retry::{first_retryable_error, next_retry_delay};
 use crate::session::Session;
@@ -69,19 +68,6 @@ pub struct Omma {
 }
 
 impl Omma {
-    /// Connects to a coordinator, such as `http://127.0.0.1:7700`, with the default settings.
-    ///
-    /// # Errors
-    /// Fails if `endpoint` is not a valid URI, or if the server is unreachable.
-    pub async fn connect(endpoint: impl Into<String>) -> Result<Self, ClientError> {
-        Self::builder(endpoint).connect().await
-    }
-
-    /// Returns a builder for a connection with custom settings.
-    pub fn builder(endpoint: impl Into<String>) -> Builder {
-        Builder::new(endpoint)
-    }
-
     pub(crate) fn from_channel(
         channel: Channel,
         uri: &http::Uri,

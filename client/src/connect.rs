@@ -21,6 +21,21 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The first attempt and seven retries.
 const DEFAULT_MAX_ATTEMPTS: u32 = 8;
 
+impl Omma {
+    /// Connects to a coordinator, such as `http://127.0.0.1:7700`, with the default settings.
+    ///
+    /// # Errors
+    /// Fails if `endpoint` is not a valid URI, or if the server is unreachable.
+    pub async fn connect(endpoint: impl Into<String>) -> Result<Self, ClientError> {
+        Self::builder(endpoint).connect().await
+    }
+
+    /// Returns a builder for a connection with custom settings.
+    pub fn builder(endpoint: impl Into<String>) -> Builder {
+        Builder::new(endpoint)
+    }
+}
+
 /// Configures a connection. Created by [`Omma::builder`].
 #[derive(Clone)]
 #[must_use]
@@ -43,7 +58,7 @@ impl std::fmt::Debug for Builder {
 }
 
 impl Builder {
-    pub(crate) fn new(endpoint: impl Into<String>) -> Self {
+    fn new(endpoint: impl Into<String>) -> Self {
         let settings = Settings {
             timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
             max_attempts: DEFAULT_MAX_ATTEMPTS,

@@ -10,19 +10,11 @@ use omma_client::proto::NewImage;
 use omma_client::{image_from_content, image_from_embedding};
 use walkdir::WalkDir;
 
+use crate::bucket::{BUCKET_ATTRIBUTE, bucket};
 use crate::generate::GeneratorConfig;
 use crate::vectors::{VectorSource, Vectors};
 
-/// The attribute that holds each vector's [`bucket`]. Filtered searches use it to select a fraction of the vectors.
-pub(crate) const BUCKET_ATTRIBUTE: &str = "bucket";
 const DEFAULT_VECTOR_COUNT: usize = 100_000;
-
-/// Assigns a row to one of 100 buckets, numbered 0 to 99, using Knuth's multiplicative hash.
-pub(crate) fn bucket(row: usize) -> i64 {
-    let hash = (row as u32).wrapping_mul(2_654_435_761);
-    // Scale the hash from the range 0..2^32 down to 0..100.
-    ((u64::from(hash) * 100) >> 32) as i64
-}
 
 /// Options that select the dataset. By default, vectors are generated.
 #[derive(Debug, Clone, Args)]

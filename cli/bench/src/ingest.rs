@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::LoadArgs;
-use crate::data::{DataArgs, Dataset, bucket};
+use crate::bucket::bucket;
+use crate::data::{DataArgs, Dataset};
 use crate::drive::{Completion, Schedule, run_load};
 use crate::report::{self, Stats};
 

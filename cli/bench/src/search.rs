@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::LoadArgs;
-use crate::data::{BUCKET_ATTRIBUTE, DataArgs, Dataset, bucket};
+use crate::bucket::{BUCKET_ATTRIBUTE, bucket};
+use crate::data::{DataArgs, Dataset};
 use crate::drive::{Completion, Schedule, run_load};
 use crate::recall::RecallTracker;
 use crate::report::{self, Stats};

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use omma_common::vector::{normalize, to_bytes};
 
-use crate::data::bucket;
+use crate::bucket::bucket;
 use crate::generate::Generator;
 
 /// A row-major matrix with `dimension` columns.

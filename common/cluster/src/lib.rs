@@ -3,7 +3,7 @@
 //!
 //! | Purpose | Modules |
 //! |---|---|
-//! | Stored data | [`schema`], [`embeddings`], [`objects`], [`duplicates`], [`model_files`] |
+//! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`model_files`] |
 //! | Search | [`plan`], [`attribute_order`] |
 //! | Cluster | [`slot`], [`generation`], [`tenant`] |
 //!
@@ -22,7 +22,6 @@ pub mod duplicates;
 pub mod embeddings;
 pub mod generation;
 pub mod model_files;
-pub mod objects;
 pub mod plan;
 pub mod schema;
 pub mod slot;

@@ -6,7 +6,8 @@ use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed}
 use icu_properties::props::{DefaultIgnorableCodePoint, GeneralCategory};
 use icu_properties::{CodePointMapData, CodePointSetData};
 
-use crate::MAX_TOKEN_BYTES;
+/// Longer tokens are truncated to this length.
+pub const MAX_TOKEN_BYTES: usize = 48;
 
 /// Returns the form in which a token is indexed: NFKC, in lower case, without accents, and with ASCII digits. The
 /// result is truncated to [`MAX_TOKEN_BYTES`], and may be empty.

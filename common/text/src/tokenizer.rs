@@ -14,8 +14,6 @@ use unicode_segmentation::UnicodeSegmentation;
 use crate::normalize::{fold, truncate};
 use crate::vocabulary::Phrase;
 
-/// Longer tokens are truncated to this length.
-pub const MAX_TOKEN_BYTES: usize = 48;
 /// The minimum number of hexadecimal digits that are taken for a hash.
 const MIN_HASH_DIGITS: usize = 16;
 const UUID_PATTERN: &[u8] = b"00000000-0000-0000-0000-000000000000";

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use omma_cluster::objects;
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_cluster::schema::image::scalar_field_values;
+use omma_cluster::schema::objects;
 use omma_cluster::schema::values::{Values, user_and_file_attributes};
 use omma_common::error::ApiError;
 use omma_proto::v1 as pb;

@@ -74,7 +74,7 @@ pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> 
         *attribute = format!("{}.{attribute}", field.name);
     }
     if let Some(settings) = &field.objects {
-        field.attributes = omma_cluster::objects::attribute_names(&field.name, &settings.labels);
+        field.attributes = omma_cluster::schema::objects::attribute_names(&field.name, &settings.labels);
     }
     check_name(
         &format!("{path}name"),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use omma_cluster::objects;
+use omma_cluster::schema::objects;
 use omma_common::file_attributes::{Attributes, FILE_DIGEST};
 use omma_common::frames;
 use omma_proto::v1::attribute_value::Kind;

@@ -105,7 +105,7 @@ impl<'a> FieldView<'a> {
             || [source::MAP, source::OUTLIER, source::MISLABELED].contains(&self.source.as_str())
     }
 
-    /// Whether the field holds detected objects: see [`crate::objects`].
+    /// Whether the field holds detected objects: see [`super::objects`].
     pub fn is_objects(self) -> bool {
         self.source == source::OBJECTS
     }

@@ -16,9 +16,9 @@ use prost_types::Timestamp;
 use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
 use super::file_value::StoredFileAttributes;
 use super::inheritance::{ImageChange, is_inherited};
+use super::objects;
 use super::values::{self, Values};
 use super::{FieldView, Schema};
-use crate::objects;
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
 

@@ -11,6 +11,7 @@ mod field;
 pub mod file_value;
 pub mod image;
 pub mod inheritance;
+pub mod objects;
 pub mod stored;
 pub mod update;
 pub mod values;

@@ -5,17 +5,15 @@
 //! and arbitrary rotations. Its features are SIFT, simplified for thumbnails: Lowe, "Distinctive image features from
 //! scale-invariant keypoints" (2004).
 
-mod features;
 mod global;
-mod keypoints;
 mod matching;
 mod ransac;
 
-pub(crate) use features::{Feature, extract_features};
-pub(crate) use global::{PREVIEW_SIDE, align_globally};
+pub(crate) use global::align_globally;
 pub(crate) use ransac::TransformEstimate;
 
 use crate::affine::Affine;
+use crate::features::Feature;
 use crate::thumbnail::Thumbnail;
 
 /// Returns the similarity transform, with or without a reflection, that has the most inliers among the feature matches.

@@ -48,11 +48,13 @@
 mod affine;
 mod align;
 mod classify;
+mod features;
 mod framing;
 mod least_squares;
 mod locate;
 mod pixels;
 mod plane;
+mod pyramid;
 mod statistics;
 #[cfg(test)]
 mod tests;

@@ -2,15 +2,13 @@
 //!
 //! Coarse template matching proposes candidates. The best ones are then refined and scored at increasing resolutions.
 
-mod pyramid;
 mod refine;
 mod template_matching;
-
-pub(crate) use pyramid::Pyramid;
 
 use crate::affine::{Affine, Point, corners, distance, norm};
 use crate::pixels::{self, Overlap};
 use crate::plane::Plane;
+use crate::pyramid::Pyramid;
 use crate::thumbnail::{CHROMA_SUBSAMPLING, Thumbnail};
 
 /// One stage of the coarse-to-fine refinement.

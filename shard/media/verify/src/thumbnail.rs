@@ -4,15 +4,17 @@ use std::cmp::Ordering;
 use std::sync::OnceLock;
 
 use crate::affine::Point;
-use crate::align::{Feature, PREVIEW_SIDE, extract_features};
-use crate::locate::Pyramid;
+use crate::features::{Feature, extract_features};
 use crate::plane::Plane;
+use crate::pyramid::Pyramid;
 
 /// Images are downscaled until their shorter side has at most this many pixels, which bounds the cost of all later
 /// steps.
 const MAX_SHORT_SIDE: f32 = 256.0;
 /// Images are downscaled until their longer side has at most this many pixels.
 const MAX_LONG_SIDE: f32 = 1024.0;
+/// The width and height of a preview, in pixels.
+pub(crate) const PREVIEW_SIDE: usize = 16;
 /// The factor by which chroma is subsampled in each direction. JPEG compression discards most finer color detail
 /// anyway.
 pub(crate) const CHROMA_SUBSAMPLING: usize = 4;

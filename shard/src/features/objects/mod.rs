@@ -1,7 +1,7 @@
-//! Detects objects in an image. [`omma_cluster::objects`] defines how they are stored.
+//! Detects objects in an image. [`omma_cluster::schema::objects`] defines how they are stored.
 
-use omma_cluster::objects;
 use omma_cluster::schema::FieldView;
+use omma_cluster::schema::objects;
 use omma_common::error::ApiError;
 use omma_common::source;
 use omma_proto::v1::{DetectedObject, FieldKind};

@@ -4,10 +4,8 @@
 //! All eight combinations of flips and 90-degree rotations are tried. This is much cheaper than matching features.
 
 use crate::affine::Affine;
-use crate::thumbnail::Thumbnail;
+use crate::thumbnail::{PREVIEW_SIDE, Thumbnail};
 
-/// The width and height of a preview, in pixels.
-pub(crate) const PREVIEW_SIDE: usize = 16;
 /// The minimum NCC for accepting an alignment, which the caller then checks pixel by pixel. A copy with a large added
 /// caption has a lower NCC, and is aligned by matching SIFT features instead.
 const MIN_NCC: f32 = 0.9;

@@ -1,7 +1,7 @@
 //! Matches features by brute-force comparison of their descriptors, with the ratio test (Lowe 2004, section 7.1).
 
-use super::features::{Descriptor, Feature};
 use crate::affine::{Point, distance};
+use crate::features::{Descriptor, Feature};
 
 /// The maximum ratio between the distances to the nearest and the second-nearest descriptor. It is lenient because
 /// RANSAC removes the remaining outliers.

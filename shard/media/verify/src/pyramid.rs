@@ -28,7 +28,7 @@ impl Pyramid {
 
     /// Samples a plane of `width` x `height` pixels from the level that is closest in scale.
     /// `output_to_image` maps the pixels of the returned plane to pixels of the full-resolution image.
-    pub(super) fn resample(&self, output_to_image: Affine, [width, height]: [usize; 2]) -> Plane {
+    pub(crate) fn resample(&self, output_to_image: Affine, [width, height]: [usize; 2]) -> Plane {
         // Level `n` is downscaled by a factor of 2^n. Adding 0.5 rounds to the nearest level.
         let nearest_level = (output_to_image.scale().log2() + 0.5) as usize;
         let level = &self.levels[nearest_level.min(self.levels.len() - 1)];

@@ -5,11 +5,13 @@
 //!
 //! A keypoint's *sigma* is its scale: the standard deviation of the Gaussian blur at which it was detected.
 
+mod keypoints;
+
 use std::array::from_fn;
 use std::f32::consts::{FRAC_1_SQRT_2, TAU};
 use std::sync::LazyLock;
 
-use super::keypoints::{Keypoint, detect_keypoints};
+use self::keypoints::{Keypoint, detect_keypoints};
 use crate::affine::Point;
 use crate::plane::Plane;
 
@@ -44,7 +46,7 @@ static ORIENTATION_DIRECTIONS: LazyLock<BinDirections<ORIENTATION_BINS>> = LazyL
 static DESCRIPTOR_DIRECTIONS: LazyLock<BinDirections<DESCRIPTOR_BINS>> = LazyLock::new(BinDirections::new);
 
 /// Gradient histograms, indexed by cell row, cell column and bin, all relative to the keypoint's orientation.
-pub(super) type Descriptor = [u8; DESCRIPTOR_LENGTH];
+pub(crate) type Descriptor = [u8; DESCRIPTOR_LENGTH];
 
 /// The directions of the evenly spaced bins of an orientation histogram.
 #[derive(Clone, Copy)]
@@ -67,17 +69,17 @@ impl<const BINS: usize> BinDirections<BINS> {
 #[derive(Debug, Clone)]
 pub(crate) struct Feature {
     /// The position in image pixels.
-    pub(super) position: Point,
+    pub(crate) position: Point,
     /// A vector along the dominant gradient direction. Its length is the keypoint's sigma in image pixels.
-    pub(super) orientation: Point,
+    pub(crate) orientation: Point,
     /// Whether the keypoint is a bright blob on a darker background, rather than the reverse.
-    pub(super) is_bright: bool,
-    pub(super) descriptor: Descriptor,
+    pub(crate) is_bright: bool,
+    pub(crate) descriptor: Descriptor,
 }
 
 impl Feature {
     /// Returns the feature as it would be extracted from the image with its y coordinates negated.
-    pub(super) fn flipped_vertically(&self) -> Self {
+    pub(crate) fn flipped_vertically(&self) -> Self {
         let source_cells = self.descriptor.as_chunks::<DESCRIPTOR_BINS>().0;
         let mut descriptor = self.descriptor;
         let flipped_cells = descriptor.as_chunks_mut::<DESCRIPTOR_BINS>().0;

@@ -12,8 +12,8 @@ use omma_proto::attributes::{integer, strings};
 use omma_proto::v1::{DetectedObject, ObjectsPayload};
 use prost::Message;
 
-use crate::schema::Schema;
-use crate::schema::values::{self, Values};
+use super::Schema;
+use super::values::{self, Values};
 
 /// Returns the names of all attributes that a field with these labels can give to an image.
 pub fn attribute_names(field_name: &str, labels: &[String]) -> Vec<String> {
