@@ -1,0 +1,1 @@
+"""The dependency rules of the workspace, and their check: see scripts/check-layers."""
