@@ -5,13 +5,14 @@ use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::sync::LazyLock;
 
+use bytes::{Buf, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost::{DecodeError, Message, Name};
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
-use tonic_prost::{ProstDecoder, ProstEncoder};
+use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic_prost::ProstEncoder;
 
 /// The maximum number of fields in a request, including nested messages. Among otherwise valid requests, only batch
 /// searches with very long filter lists can reach it.
@@ -51,29 +52,37 @@ where
     }
 
     fn decoder(&mut self) -> CheckedDecoder<U> {
-        CheckedDecoder(ProstDecoder::default())
+        CheckedDecoder(PhantomData)
     }
 }
 
 /// A decoder that checks the number of fields in a public request before decoding it.
 #[derive(Debug, Clone)]
-pub struct CheckedDecoder<U>(ProstDecoder<U>);
+pub struct CheckedDecoder<U>(PhantomData<U>);
 
 impl<U: Message + Name + Default> Decoder for CheckedDecoder<U> {
     type Item = U;
     type Error = Status;
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // Only public requests are untrusted. All other messages come from this cluster's own processes.
-        if U::PACKAGE == "omma.v1" && U::NAME.ends_with("Request") {
-            check(U::NAME, bytes::Buf::chunk(message))?;
-        }
-        self.0.decode(message)
+        decode(message.copy_to_bytes(message.remaining())).map(Some)
     }
+}
 
-    fn buffer_settings(&self) -> BufferSettings {
-        self.0.buffer_settings()
+/// Decodes a received message. If it is a public request, first checks its number of fields.
+///
+/// # Errors
+/// Fails if the message is not valid protobuf, or has too many fields.
+pub fn decode<M: Message + Name + Default>(message: Bytes) -> Result<M, Status> {
+    // Only public requests are untrusted. All other messages come from this cluster's own processes.
+    if M::PACKAGE == "omma.v1" && M::NAME.ends_with("Request") {
+        check(M::NAME, &message)?;
     }
+    M::decode(message).map_err(invalid_message)
+}
+
+fn invalid_message(error: DecodeError) -> Status {
+    Status::internal(error.to_string())
 }
 
 /// Counts the fields of an encoded public request of the message type `name`. Counting stops above [`MAX_FIELDS`].
@@ -110,7 +119,7 @@ fn measure(name: &str, request: &[u8]) -> Result<MessageSize, DecodeError> {
 
 /// Rejects a request of the message type `name` if it has too many fields, or is not valid protobuf.
 fn check(name: &str, request: &[u8]) -> Result<(), Status> {
-    let fields = field_count(name, request).map_err(|error| Status::internal(error.to_string()))?;
+    let fields = field_count(name, request).map_err(invalid_message)?;
     if fields > MAX_FIELDS {
         return Err(Status::resource_exhausted(format!(
             "the message has more than {MAX_FIELDS} fields"

@@ -20,6 +20,7 @@ pub mod codec;
 mod conversions;
 mod field;
 pub mod json;
+pub mod stubs;
 
 /// The public API, package `omma.v1`.
 pub mod v1 {

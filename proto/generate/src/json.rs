@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use prost_build::Config;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
-use tonic_prost_build::Config;
 
 /// Messages whose JSON representation is implemented manually, in `proto/src/json`.
 const MANUALLY_IMPLEMENTED: [&str; 5] = ["AttributeValue", "Embedding", "Filter", "SessionToken", "Status"];

@@ -2,9 +2,12 @@
 //! after a change of the protocol.
 
 mod json;
+mod stubs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use stubs::Stubs;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -18,26 +21,23 @@ fn main() -> Result<()> {
     fs::write(public_dir.join("descriptors.bin"), public.encode_file_descriptor_set())?;
     let mut prost = prost_config();
     json::derive(&mut prost, &public.file_descriptor_set());
-    tonic_prost_build::configure()
-        .extern_path(".google.rpc", "::tonic_types::pb")
-        .extern_path(".omma.v1.Status", "::tonic_types::Status")
-        .codec_path("crate::codec::CheckedCodec")
+    prost
+        .service_generator(Box::new(Stubs {
+            package: "omma.v1",
+            runtime: "crate",
+        }))
         .out_dir(public_dir)
-        .compile_fds_with_config(public.file_descriptor_set(), prost)?;
+        .compile_fds(public.file_descriptor_set())?;
 
     let mut internal = compile(&["internal"])?;
-    let mut files = internal.file_descriptor_set();
-    // The imported services are in the public crate.
-    for file in files.file.iter_mut().filter(|file| file.package() == "omma.v1") {
-        file.service.clear();
-    }
-    tonic_prost_build::configure()
-        .extern_path(".google.rpc", "::tonic_types::pb")
+    prost_config()
         .extern_path(".omma.v1", "::omma_proto::v1")
-        .extern_path(".omma.v1.Status", "::tonic_types::Status")
-        .codec_path("omma_proto::codec::CheckedCodec")
+        .service_generator(Box::new(Stubs {
+            package: "omma.internal.v1",
+            runtime: "omma_proto",
+        }))
         .out_dir(internal_dir)
-        .compile_fds_with_config(files, prost_config())?;
+        .compile_fds(internal.file_descriptor_set())?;
     let descriptors = internal.include_imports(false).encode_file_descriptor_set();
     fs::write(internal_dir.join("descriptors.bin"), descriptors)?;
 
@@ -62,8 +62,10 @@ fn compile(folders: &[&str]) -> Result<protox::Compiler> {
 }
 
 /// Returns the settings that both packages share.
-fn prost_config() -> tonic_prost_build::Config {
-    let mut prost = tonic_prost_build::Config::new();
+fn prost_config() -> prost_build::Config {
+    let mut prost = prost_build::Config::new();
+    prost.extern_path(".google.rpc", "::tonic_types::pb");
+    prost.extern_path(".omma.v1.Status", "::tonic_types::Status");
     // Use `Bytes` for image files and embeddings, so that they are not copied out of the received frame.
     prost.bytes([
         ".omma.v1.AttributesValue",

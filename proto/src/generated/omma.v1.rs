@@ -2220,316 +2220,105 @@ impl LearningMethod {
         }
     }
 }
-/// Generated client implementations.
 pub mod collection_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Manages collections, their fields and their aliases.
-    #[derive(Debug, Clone)]
-    pub struct CollectionServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc = " Manages collections, their fields and their aliases."]
+        CollectionServiceClient
     }
-    impl CollectionServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> CollectionServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> CollectionServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            CollectionServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> CollectionServiceClient<T> {
         /// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
         /// ID.
-        pub async fn create_collection(
+        pub fn create_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::CreateCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/CreateCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.CollectionService", "CreateCollection"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns one collection.
-        pub async fn get_collection(
+        pub fn get_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::GetCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/GetCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetCollection"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists collections, ordered by name.
-        pub async fn list_collections(
+        pub fn list_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::ListCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListCollectionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListCollectionsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/ListCollections",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "ListCollections"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
         /// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
         /// COLLECTION_IN_USE if the collection has an alias.
-        pub async fn delete_collection(
+        pub fn delete_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/DeleteCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.CollectionService", "DeleteCollection"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists the deleted collections that the caller can undelete, ordered by UID.
-        pub async fn list_deleted_collections(
+        pub fn list_deleted_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::ListDeletedCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListDeletedCollectionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListDeletedCollectionsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/ListDeletedCollections",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.v1.CollectionService",
-                        "ListDeletedCollections",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
         /// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
-        pub async fn undelete_collection(
+        pub fn undelete_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::UndeleteCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndeleteCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UndeleteCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/UndeleteCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.CollectionService", "UndeleteCollection"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
         /// collection that has not been deleted.
-        pub async fn purge_collection(
+        pub fn purge_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::PurgeCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PurgeCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::PurgeCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/PurgeCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "PurgeCollection"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Updates the settings that are present in the request.
-        pub async fn update_collection(
+        pub fn update_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UpdateCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/UpdateCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.CollectionService", "UpdateCollection"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
         ///
@@ -2537,266 +2326,133 @@ pub mod collection_service_client {
         /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
         /// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
         /// FIELD_EXISTS if a different field has the same name.
-        pub async fn add_field(
+        pub fn add_field(
             &mut self,
             request: impl tonic::IntoRequest<super::AddFieldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AddFieldResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::AddFieldResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/AddField",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "AddField"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
         /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
         /// default field can only be dropped if another model's field is ready to become the default.
-        pub async fn drop_field(
+        pub fn drop_field(
             &mut self,
             request: impl tonic::IntoRequest<super::DropFieldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DropFieldResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DropFieldResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/DropField",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "DropField"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
         /// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
-        pub async fn learn_projection(
+        pub fn learn_projection(
             &mut self,
             request: impl tonic::IntoRequest<super::LearnProjectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LearnProjectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::LearnProjectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/LearnProjection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "LearnProjection"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
-        pub async fn get_field_weights(
+        pub fn get_field_weights(
             &mut self,
             request: impl tonic::IntoRequest<super::GetFieldWeightsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetFieldWeightsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetFieldWeightsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/GetFieldWeights",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetFieldWeights"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
         /// collection name, except those that create, update or delete collections. Access is checked against the collection.
         /// The coordinator that handles this request sees the change immediately, and the others within about a second.
-        pub async fn set_alias(
+        pub fn set_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::SetAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetAliasResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::SetAliasResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/SetAlias",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "SetAlias"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
-        pub async fn get_alias(
+        pub fn get_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::GetAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetAliasResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetAliasResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/GetAlias",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetAlias"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists all aliases, ordered by name.
-        pub async fn list_aliases(
+        pub fn list_aliases(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAliasesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAliasesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListAliasesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/ListAliases",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "ListAliases"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes an alias, but not its collection.
-        pub async fn delete_alias(
+        pub fn delete_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteAliasResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteAliasResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.CollectionService/DeleteAlias",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.CollectionService", "DeleteAlias"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod collection_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with CollectionServiceServer.
-    #[async_trait]
-    pub trait CollectionService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Manages collections, their fields and their aliases.
+    #[tonic::async_trait]
+    pub trait CollectionService: Send + Sync + 'static {
         /// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
         /// ID.
         async fn create_collection(
             &self,
             request: tonic::Request<super::CreateCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CreateCollectionResponse>, tonic::Status>;
         /// Returns one collection.
         async fn get_collection(
             &self,
             request: tonic::Request<super::GetCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetCollectionResponse>, tonic::Status>;
         /// Lists collections, ordered by name.
         async fn list_collections(
             &self,
             request: tonic::Request<super::ListCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListCollectionsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListCollectionsResponse>, tonic::Status>;
         /// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
         /// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
         /// COLLECTION_IN_USE if the collection has an alias.
         async fn delete_collection(
             &self,
             request: tonic::Request<super::DeleteCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteCollectionResponse>, tonic::Status>;
         /// Lists the deleted collections that the caller can undelete, ordered by UID.
         async fn list_deleted_collections(
             &self,
             request: tonic::Request<super::ListDeletedCollectionsRequest>,
-        ) -> std::result::Result<
+        ) -> Result<
             tonic::Response<super::ListDeletedCollectionsResponse>,
             tonic::Status,
         >;
@@ -2805,27 +2461,18 @@ pub mod collection_service_server {
         async fn undelete_collection(
             &self,
             request: tonic::Request<super::UndeleteCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndeleteCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UndeleteCollectionResponse>, tonic::Status>;
         /// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
         /// collection that has not been deleted.
         async fn purge_collection(
             &self,
             request: tonic::Request<super::PurgeCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PurgeCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PurgeCollectionResponse>, tonic::Status>;
         /// Updates the settings that are present in the request.
         async fn update_collection(
             &self,
             request: tonic::Request<super::UpdateCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UpdateCollectionResponse>, tonic::Status>;
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
         ///
         /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
@@ -2835,925 +2482,190 @@ pub mod collection_service_server {
         async fn add_field(
             &self,
             request: tonic::Request<super::AddFieldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AddFieldResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::AddFieldResponse>, tonic::Status>;
         /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
         /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
         /// default field can only be dropped if another model's field is ready to become the default.
         async fn drop_field(
             &self,
             request: tonic::Request<super::DropFieldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DropFieldResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DropFieldResponse>, tonic::Status>;
         /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
         /// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
         async fn learn_projection(
             &self,
             request: tonic::Request<super::LearnProjectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LearnProjectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::LearnProjectionResponse>, tonic::Status>;
         /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
         async fn get_field_weights(
             &self,
             request: tonic::Request<super::GetFieldWeightsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetFieldWeightsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetFieldWeightsResponse>, tonic::Status>;
         /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
         /// collection name, except those that create, update or delete collections. Access is checked against the collection.
         /// The coordinator that handles this request sees the change immediately, and the others within about a second.
         async fn set_alias(
             &self,
             request: tonic::Request<super::SetAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetAliasResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::SetAliasResponse>, tonic::Status>;
         /// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
         async fn get_alias(
             &self,
             request: tonic::Request<super::GetAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetAliasResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetAliasResponse>, tonic::Status>;
         /// Lists all aliases, ordered by name.
         async fn list_aliases(
             &self,
             request: tonic::Request<super::ListAliasesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAliasesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListAliasesResponse>, tonic::Status>;
         /// Deletes an alias, but not its collection.
         async fn delete_alias(
             &self,
             request: tonic::Request<super::DeleteAliasRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteAliasResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteAliasResponse>, tonic::Status>;
     }
-    /// Manages collections, their fields and their aliases.
-    #[derive(Debug)]
-    pub struct CollectionServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> CollectionServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for CollectionServiceServer<T>
-    where
-        T: CollectionService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(
+        CollectionServiceServer, CollectionService, "omma.v1.CollectionService"
+    );
+    impl<S: CollectionService> CollectionServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.CollectionService/CreateCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct CreateCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::CreateCollectionRequest>
-                    for CreateCollectionSvc<T> {
-                        type Response = super::CreateCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CreateCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::create_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CreateCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.create_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/GetCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::GetCollectionRequest>
-                    for GetCollectionSvc<T> {
-                        type Response = super::GetCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::get_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/ListCollections" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListCollectionsSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::ListCollectionsRequest>
-                    for ListCollectionsSvc<T> {
-                        type Response = super::ListCollectionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListCollectionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::list_collections(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListCollectionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_collections(request),
+                    )
                 }
                 "/omma.v1.CollectionService/DeleteCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::DeleteCollectionRequest>
-                    for DeleteCollectionSvc<T> {
-                        type Response = super::DeleteCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::delete_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/ListDeletedCollections" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListDeletedCollectionsSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::ListDeletedCollectionsRequest>
-                    for ListDeletedCollectionsSvc<T> {
-                        type Response = super::ListDeletedCollectionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListDeletedCollectionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::list_deleted_collections(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListDeletedCollectionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_deleted_collections(request),
+                    )
                 }
                 "/omma.v1.CollectionService/UndeleteCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct UndeleteCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::UndeleteCollectionRequest>
-                    for UndeleteCollectionSvc<T> {
-                        type Response = super::UndeleteCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UndeleteCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::undelete_collection(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UndeleteCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.undelete_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/PurgeCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct PurgeCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::PurgeCollectionRequest>
-                    for PurgeCollectionSvc<T> {
-                        type Response = super::PurgeCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PurgeCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::purge_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PurgeCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.purge_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/UpdateCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpdateCollectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::UpdateCollectionRequest>
-                    for UpdateCollectionSvc<T> {
-                        type Response = super::UpdateCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpdateCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::update_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpdateCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.update_collection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/AddField" => {
-                    #[allow(non_camel_case_types)]
-                    struct AddFieldSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::AddFieldRequest>
-                    for AddFieldSvc<T> {
-                        type Response = super::AddFieldResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AddFieldRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::add_field(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AddFieldSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.add_field(request),
+                    )
                 }
                 "/omma.v1.CollectionService/DropField" => {
-                    #[allow(non_camel_case_types)]
-                    struct DropFieldSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::DropFieldRequest>
-                    for DropFieldSvc<T> {
-                        type Response = super::DropFieldResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DropFieldRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::drop_field(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DropFieldSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.drop_field(request),
+                    )
                 }
                 "/omma.v1.CollectionService/LearnProjection" => {
-                    #[allow(non_camel_case_types)]
-                    struct LearnProjectionSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::LearnProjectionRequest>
-                    for LearnProjectionSvc<T> {
-                        type Response = super::LearnProjectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::LearnProjectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::learn_projection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LearnProjectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.learn_projection(request),
+                    )
                 }
                 "/omma.v1.CollectionService/GetFieldWeights" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetFieldWeightsSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::GetFieldWeightsRequest>
-                    for GetFieldWeightsSvc<T> {
-                        type Response = super::GetFieldWeightsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetFieldWeightsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::get_field_weights(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetFieldWeightsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_field_weights(request),
+                    )
                 }
                 "/omma.v1.CollectionService/SetAlias" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetAliasSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::SetAliasRequest>
-                    for SetAliasSvc<T> {
-                        type Response = super::SetAliasResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetAliasRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::set_alias(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetAliasSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.set_alias(request),
+                    )
                 }
                 "/omma.v1.CollectionService/GetAlias" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetAliasSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::GetAliasRequest>
-                    for GetAliasSvc<T> {
-                        type Response = super::GetAliasResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetAliasRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::get_alias(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetAliasSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_alias(request),
+                    )
                 }
                 "/omma.v1.CollectionService/ListAliases" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListAliasesSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::ListAliasesRequest>
-                    for ListAliasesSvc<T> {
-                        type Response = super::ListAliasesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListAliasesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::list_aliases(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListAliasesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_aliases(request),
+                    )
                 }
                 "/omma.v1.CollectionService/DeleteAlias" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteAliasSvc<T: CollectionService>(pub Arc<T>);
-                    impl<
-                        T: CollectionService,
-                    > tonic::server::UnaryService<super::DeleteAliasRequest>
-                    for DeleteAliasSvc<T> {
-                        type Response = super::DeleteAliasResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteAliasRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as CollectionService>::delete_alias(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteAliasSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_alias(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for CollectionServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.CollectionService";
-    impl<T> tonic::server::NamedService for CollectionServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// Everything that belongs to a collection, except for its images.
@@ -4155,256 +3067,89 @@ impl ::prost::Name for FinishRestoreResponse {
         "/omma.v1.FinishRestoreResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod backup_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
-    #[derive(Debug, Clone)]
-    pub struct BackupServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group."]
+        BackupServiceClient
     }
-    impl BackupServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> BackupServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> BackupServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            BackupServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> BackupServiceClient<T> {
         /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
-        pub async fn begin_backup(
+        pub fn begin_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BeginBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::BeginBackupResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.BackupService/BeginBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "BeginBackup"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
         /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
         ///
         /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
-        pub async fn read_backup(
+        pub fn read_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ReadBackupResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.BackupService/ReadBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "ReadBackup"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
         /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
         /// computed for existing images when the backup was taken. This restarts the computation.
-        pub async fn restore_collection(
+        pub fn restore_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RestoreCollectionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.BackupService/RestoreCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
         /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
-        pub async fn restore_images(
+        pub fn restore_images(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RestoreImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.BackupService/RestoreImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
         /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
-        pub async fn finish_restore(
+        pub fn finish_restore(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishRestoreResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::FinishRestoreResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.BackupService/FinishRestore",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.BackupService", "FinishRestore"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod backup_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with BackupServiceServer.
-    #[async_trait]
-    pub trait BackupService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
+    #[tonic::async_trait]
+    pub trait BackupService: Send + Sync + 'static {
         /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
         async fn begin_backup(
             &self,
             request: tonic::Request<super::BeginBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginBackupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::BeginBackupResponse>, tonic::Status>;
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
         /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
         ///
@@ -4412,10 +3157,7 @@ pub mod backup_service_server {
         async fn read_backup(
             &self,
             request: tonic::Request<super::ReadBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadBackupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReadBackupResponse>, tonic::Status>;
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
         /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
@@ -4423,370 +3165,72 @@ pub mod backup_service_server {
         async fn restore_collection(
             &self,
             request: tonic::Request<super::RestoreCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RestoreCollectionResponse>, tonic::Status>;
         /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
         /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
         async fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RestoreImagesResponse>, tonic::Status>;
         /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
         /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
         async fn finish_restore(
             &self,
             request: tonic::Request<super::FinishRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishRestoreResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::FinishRestoreResponse>, tonic::Status>;
     }
-    /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
-    #[derive(Debug)]
-    pub struct BackupServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> BackupServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for BackupServiceServer<T>
-    where
-        T: BackupService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(BackupServiceServer, BackupService, "omma.v1.BackupService");
+    impl<S: BackupService> BackupServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.BackupService/BeginBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct BeginBackupSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::BeginBackupRequest>
-                    for BeginBackupSvc<T> {
-                        type Response = super::BeginBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BeginBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::begin_backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BeginBackupSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.begin_backup(request),
+                    )
                 }
                 "/omma.v1.BackupService/ReadBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadBackupSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::ReadBackupRequest>
-                    for ReadBackupSvc<T> {
-                        type Response = super::ReadBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::read_backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadBackupSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.read_backup(request),
+                    )
                 }
                 "/omma.v1.BackupService/RestoreCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct RestoreCollectionSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::RestoreCollectionRequest>
-                    for RestoreCollectionSvc<T> {
-                        type Response = super::RestoreCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RestoreCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::restore_collection(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RestoreCollectionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.restore_collection(request),
+                    )
                 }
                 "/omma.v1.BackupService/RestoreImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct RestoreImagesSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::RestoreImagesRequest>
-                    for RestoreImagesSvc<T> {
-                        type Response = super::RestoreImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RestoreImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::restore_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RestoreImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.restore_images(request),
+                    )
                 }
                 "/omma.v1.BackupService/FinishRestore" => {
-                    #[allow(non_camel_case_types)]
-                    struct FinishRestoreSvc<T: BackupService>(pub Arc<T>);
-                    impl<
-                        T: BackupService,
-                    > tonic::server::UnaryService<super::FinishRestoreRequest>
-                    for FinishRestoreSvc<T> {
-                        type Response = super::FinishRestoreResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FinishRestoreRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BackupService>::finish_restore(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FinishRestoreSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.finish_restore(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for BackupServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.BackupService";
-    impl<T> tonic::server::NamedService for BackupServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
@@ -6422,466 +4866,197 @@ impl SyncState {
         }
     }
 }
-/// Generated client implementations.
 pub mod cluster_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Reports the status of the cluster, and manages its nodes and shard groups.
-    ///
-    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
-    /// assigns the slots to groups, and the groups' replicas to nodes.
-    #[derive(Debug, Clone)]
-    pub struct ClusterServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Reports the status of the cluster, and manages its nodes and shard groups."]
+        #[doc = ""] #[doc =
+        " A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map"]
+        #[doc = " assigns the slots to groups, and the groups' replicas to nodes."]
+        ClusterServiceClient
     }
-    impl ClusterServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ClusterServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ClusterServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ClusterServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> ClusterServiceClient<T> {
         /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
-        pub async fn get_cluster_status(
+        pub fn get_cluster_status(
             &mut self,
             request: impl tonic::IntoRequest<super::GetClusterStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetClusterStatusResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetClusterStatusResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/GetClusterStatus",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetClusterStatus"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
-        pub async fn drain_node(
+        pub fn drain_node(
             &mut self,
             request: impl tonic::IntoRequest<super::DrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DrainNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DrainNodeResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/DrainNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "DrainNode"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lets a draining or drained node hold replicas again.
-        pub async fn undrain_node(
+        pub fn undrain_node(
             &mut self,
             request: impl tonic::IntoRequest<super::UndrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndrainNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UndrainNodeResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/UndrainNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "UndrainNode"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
-        pub async fn remove_node(
+        pub fn remove_node(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemoveNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RemoveNodeResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/RemoveNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "RemoveNode"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
-        pub async fn pause_moves(
+        pub fn pause_moves(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::PauseMovesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/PauseMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "PauseMoves"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Resumes moves of replicas and slots.
-        pub async fn resume_moves(
+        pub fn resume_moves(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ResumeMovesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/ResumeMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "ResumeMoves"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
         /// groups.
-        pub async fn list_moves(
+        pub fn list_moves(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMovesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListMovesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/ListMoves",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "ListMoves"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
         /// GetClusterStatus and ListMoves show the progress.
-        pub async fn set_group_count(
+        pub fn set_group_count(
             &mut self,
             request: impl tonic::IntoRequest<super::SetGroupCountRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetGroupCountResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::SetGroupCountResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/SetGroupCount",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "SetGroupCount"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
         /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
         ///
         /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
         /// repeat the request, which also completes an interrupted recovery.
-        pub async fn recover_cluster(
+        pub fn recover_cluster(
             &mut self,
             request: impl tonic::IntoRequest<super::RecoverClusterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecoverClusterResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RecoverClusterResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/RecoverCluster",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "RecoverCluster"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
         /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
-        pub async fn erase_deleted_data(
+        pub fn erase_deleted_data(
             &mut self,
             request: impl tonic::IntoRequest<super::EraseDeletedDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseDeletedDataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::EraseDeletedDataResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/EraseDeletedData",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "EraseDeletedData"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns which shard nodes have completed an erasure.
-        pub async fn get_erasure(
+        pub fn get_erasure(
             &mut self,
             request: impl tonic::IntoRequest<super::GetErasureRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetErasureResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetErasureResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ClusterService/GetErasure",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ClusterService", "GetErasure"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod cluster_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ClusterServiceServer.
-    #[async_trait]
-    pub trait ClusterService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Reports the status of the cluster, and manages its nodes and shard groups.
+    ///
+    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+    /// assigns the slots to groups, and the groups' replicas to nodes.
+    #[tonic::async_trait]
+    pub trait ClusterService: Send + Sync + 'static {
         /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
         async fn get_cluster_status(
             &self,
             request: tonic::Request<super::GetClusterStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetClusterStatusResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetClusterStatusResponse>, tonic::Status>;
         /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
         async fn drain_node(
             &self,
             request: tonic::Request<super::DrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DrainNodeResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DrainNodeResponse>, tonic::Status>;
         /// Lets a draining or drained node hold replicas again.
         async fn undrain_node(
             &self,
             request: tonic::Request<super::UndrainNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UndrainNodeResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UndrainNodeResponse>, tonic::Status>;
         /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
         async fn remove_node(
             &self,
             request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemoveNodeResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RemoveNodeResponse>, tonic::Status>;
         /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
         async fn pause_moves(
             &self,
             request: tonic::Request<super::PauseMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseMovesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PauseMovesResponse>, tonic::Status>;
         /// Resumes moves of replicas and slots.
         async fn resume_moves(
             &self,
             request: tonic::Request<super::ResumeMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeMovesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ResumeMovesResponse>, tonic::Status>;
         /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
         /// groups.
         async fn list_moves(
             &self,
             request: tonic::Request<super::ListMovesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMovesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListMovesResponse>, tonic::Status>;
         /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
         /// GetClusterStatus and ListMoves show the progress.
         async fn set_group_count(
             &self,
             request: tonic::Request<super::SetGroupCountRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetGroupCountResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::SetGroupCountResponse>, tonic::Status>;
         /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
         /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
         ///
@@ -6890,645 +5065,119 @@ pub mod cluster_service_server {
         async fn recover_cluster(
             &self,
             request: tonic::Request<super::RecoverClusterRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecoverClusterResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RecoverClusterResponse>, tonic::Status>;
         /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
         /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
         async fn erase_deleted_data(
             &self,
             request: tonic::Request<super::EraseDeletedDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseDeletedDataResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::EraseDeletedDataResponse>, tonic::Status>;
         /// Returns which shard nodes have completed an erasure.
         async fn get_erasure(
             &self,
             request: tonic::Request<super::GetErasureRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetErasureResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetErasureResponse>, tonic::Status>;
     }
-    /// Reports the status of the cluster, and manages its nodes and shard groups.
-    ///
-    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
-    /// assigns the slots to groups, and the groups' replicas to nodes.
-    #[derive(Debug)]
-    pub struct ClusterServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ClusterServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ClusterServiceServer<T>
-    where
-        T: ClusterService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(ClusterServiceServer, ClusterService, "omma.v1.ClusterService");
+    impl<S: ClusterService> ClusterServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.ClusterService/GetClusterStatus" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetClusterStatusSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::GetClusterStatusRequest>
-                    for GetClusterStatusSvc<T> {
-                        type Response = super::GetClusterStatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetClusterStatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::get_cluster_status(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetClusterStatusSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_cluster_status(request),
+                    )
                 }
                 "/omma.v1.ClusterService/DrainNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct DrainNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::DrainNodeRequest>
-                    for DrainNodeSvc<T> {
-                        type Response = super::DrainNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DrainNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::drain_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DrainNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.drain_node(request),
+                    )
                 }
                 "/omma.v1.ClusterService/UndrainNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct UndrainNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::UndrainNodeRequest>
-                    for UndrainNodeSvc<T> {
-                        type Response = super::UndrainNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UndrainNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::undrain_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UndrainNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.undrain_node(request),
+                    )
                 }
                 "/omma.v1.ClusterService/RemoveNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct RemoveNodeSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::RemoveNodeRequest>
-                    for RemoveNodeSvc<T> {
-                        type Response = super::RemoveNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RemoveNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::remove_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RemoveNodeSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.remove_node(request),
+                    )
                 }
                 "/omma.v1.ClusterService/PauseMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct PauseMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::PauseMovesRequest>
-                    for PauseMovesSvc<T> {
-                        type Response = super::PauseMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PauseMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::pause_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PauseMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.pause_moves(request),
+                    )
                 }
                 "/omma.v1.ClusterService/ResumeMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct ResumeMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::ResumeMovesRequest>
-                    for ResumeMovesSvc<T> {
-                        type Response = super::ResumeMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ResumeMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::resume_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ResumeMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.resume_moves(request),
+                    )
                 }
                 "/omma.v1.ClusterService/ListMoves" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListMovesSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::ListMovesRequest>
-                    for ListMovesSvc<T> {
-                        type Response = super::ListMovesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListMovesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::list_moves(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListMovesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_moves(request),
+                    )
                 }
                 "/omma.v1.ClusterService/SetGroupCount" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetGroupCountSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::SetGroupCountRequest>
-                    for SetGroupCountSvc<T> {
-                        type Response = super::SetGroupCountResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetGroupCountRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::set_group_count(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetGroupCountSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.set_group_count(request),
+                    )
                 }
                 "/omma.v1.ClusterService/RecoverCluster" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecoverClusterSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::RecoverClusterRequest>
-                    for RecoverClusterSvc<T> {
-                        type Response = super::RecoverClusterResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecoverClusterRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::recover_cluster(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecoverClusterSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.recover_cluster(request),
+                    )
                 }
                 "/omma.v1.ClusterService/EraseDeletedData" => {
-                    #[allow(non_camel_case_types)]
-                    struct EraseDeletedDataSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::EraseDeletedDataRequest>
-                    for EraseDeletedDataSvc<T> {
-                        type Response = super::EraseDeletedDataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EraseDeletedDataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::erase_deleted_data(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EraseDeletedDataSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.erase_deleted_data(request),
+                    )
                 }
                 "/omma.v1.ClusterService/GetErasure" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetErasureSvc<T: ClusterService>(pub Arc<T>);
-                    impl<
-                        T: ClusterService,
-                    > tonic::server::UnaryService<super::GetErasureRequest>
-                    for GetErasureSvc<T> {
-                        type Response = super::GetErasureResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetErasureRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ClusterService>::get_erasure(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetErasureSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_erasure(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for ClusterServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.ClusterService";
-    impl<T> tonic::server::NamedService for ClusterServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// A stored image that is a duplicate or a similar shot of a query image.
@@ -8162,705 +5811,194 @@ impl SkipReason {
         }
     }
 }
-/// Generated client implementations.
 pub mod job_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates"]
+        #[doc =
+        " start. Jobs run at a lower priority than requests, and continue after a failover or a resharding."]
+        #[doc = ""] #[doc =
+        " A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by"]
+        #[doc =
+        " ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image."]
+        JobServiceClient
+    }
+    impl<T: client::Transport> JobServiceClient<T> {
+        /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
+        pub fn list_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobsRequest>,
+        ) -> client::UnaryCall<'_, super::ListJobsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/ListJobs",
+                request.into_request(),
+            )
+        }
+        /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
+        pub fn get_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetJobRequest>,
+        ) -> client::UnaryCall<'_, super::GetJobResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/GetJob",
+                request.into_request(),
+            )
+        }
+        /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
+        pub fn list_skipped_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSkippedImagesRequest>,
+        ) -> client::UnaryCall<'_, super::ListSkippedImagesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/ListSkippedImages",
+                request.into_request(),
+            )
+        }
+        /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
+        /// A paused update still applies to an image before a write by ID changes that image.
+        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
+        pub fn pause_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseJobRequest>,
+        ) -> client::UnaryCall<'_, super::PauseJobResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/PauseJob",
+                request.into_request(),
+            )
+        }
+        /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
+        /// job's current state.
+        pub fn resume_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeJobRequest>,
+        ) -> client::UnaryCall<'_, super::ResumeJobResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/ResumeJob",
+                request.into_request(),
+            )
+        }
+        /// Permanently stops a job after its current step. Completed work is not rolled back.
+        pub fn cancel_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelJobRequest>,
+        ) -> client::UnaryCall<'_, super::CancelJobResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.JobService/CancelJob",
+                request.into_request(),
+            )
+        }
+    }
+}
+pub mod job_service_server {
+    use crate::stubs::server;
     /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
     /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
     ///
     /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
     /// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
-    #[derive(Debug, Clone)]
-    pub struct JobServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl JobServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> JobServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> JobServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            JobServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
-        pub async fn list_jobs(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListJobsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListJobsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/ListJobs",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.JobService", "ListJobs"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
-        pub async fn get_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/GetJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("omma.v1.JobService", "GetJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
-        pub async fn list_skipped_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListSkippedImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSkippedImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/ListSkippedImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.JobService", "ListSkippedImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
-        /// A paused update still applies to an image before a write by ID changes that image.
-        /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
-        pub async fn pause_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PauseJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/PauseJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.JobService", "PauseJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
-        /// job's current state.
-        pub async fn resume_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ResumeJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/ResumeJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.JobService", "ResumeJob"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Permanently stops a job after its current step. Completed work is not rolled back.
-        pub async fn cancel_job(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CancelJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.JobService/CancelJob",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.JobService", "CancelJob"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod job_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
-    #[async_trait]
-    pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
+    #[tonic::async_trait]
+    pub trait JobService: Send + Sync + 'static {
         /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
         async fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListJobsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListJobsResponse>, tonic::Status>;
         /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
         async fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
         /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
         async fn list_skipped_images(
             &self,
             request: tonic::Request<super::ListSkippedImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSkippedImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListSkippedImagesResponse>, tonic::Status>;
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
         /// A paused update still applies to an image before a write by ID changes that image.
         /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
         async fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseJobResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PauseJobResponse>, tonic::Status>;
         /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
         /// job's current state.
         async fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResumeJobResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ResumeJobResponse>, tonic::Status>;
         /// Permanently stops a job after its current step. Completed work is not rolled back.
         async fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelJobResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CancelJobResponse>, tonic::Status>;
     }
-    /// Monitors and controls background jobs, which AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates
-    /// start. Jobs run at a lower priority than requests, and continue after a failover or a resharding.
-    ///
-    /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
-    /// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
-    #[derive(Debug)]
-    pub struct JobServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> JobServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobServiceServer<T>
-    where
-        T: JobService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(JobServiceServer, JobService, "omma.v1.JobService");
+    impl<S: JobService> JobServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.JobService/ListJobs" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListJobsSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::ListJobsRequest>
-                    for ListJobsSvc<T> {
-                        type Response = super::ListJobsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListJobsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::list_jobs(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListJobsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_jobs(request),
+                    )
                 }
                 "/omma.v1.JobService/GetJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetJobSvc<T: JobService>(pub Arc<T>);
-                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest>
-                    for GetJobSvc<T> {
-                        type Response = super::GetJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::get_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetJobSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_job(request),
+                    )
                 }
                 "/omma.v1.JobService/ListSkippedImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListSkippedImagesSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::ListSkippedImagesRequest>
-                    for ListSkippedImagesSvc<T> {
-                        type Response = super::ListSkippedImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListSkippedImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::list_skipped_images(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListSkippedImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_skipped_images(request),
+                    )
                 }
                 "/omma.v1.JobService/PauseJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct PauseJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::PauseJobRequest>
-                    for PauseJobSvc<T> {
-                        type Response = super::PauseJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PauseJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::pause_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PauseJobSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.pause_job(request),
+                    )
                 }
                 "/omma.v1.JobService/ResumeJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct ResumeJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::ResumeJobRequest>
-                    for ResumeJobSvc<T> {
-                        type Response = super::ResumeJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ResumeJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::resume_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ResumeJobSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.resume_job(request),
+                    )
                 }
                 "/omma.v1.JobService/CancelJob" => {
-                    #[allow(non_camel_case_types)]
-                    struct CancelJobSvc<T: JobService>(pub Arc<T>);
-                    impl<
-                        T: JobService,
-                    > tonic::server::UnaryService<super::CancelJobRequest>
-                    for CancelJobSvc<T> {
-                        type Response = super::CancelJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CancelJobRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as JobService>::cancel_job(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CancelJobSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.cancel_job(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for JobServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.JobService";
-    impl<T> tonic::server::NamedService for JobServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
@@ -9462,643 +6600,170 @@ impl Decision {
         }
     }
 }
-/// Generated client implementations.
 pub mod duplicate_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
-    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
-    /// It never pairs the images of different namespaces: see Collection.namespaced.
-    #[derive(Debug, Clone)]
-    pub struct DuplicateServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their"]
+        #[doc =
+        " thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image."]
+        #[doc =
+        " It never pairs the images of different namespaces: see Collection.namespaced."]
+        DuplicateServiceClient
     }
-    impl DuplicateServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> DuplicateServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> DuplicateServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            DuplicateServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> DuplicateServiceClient<T> {
         /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
         /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
         /// returned instead. A job only examines images that are new or changed since the previous job.
-        pub async fn find_duplicates(
+        pub fn find_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::FindDuplicatesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.DuplicateService/FindDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists the groups that the latest job found, ordered by ID.
-        pub async fn list_duplicates(
+        pub fn list_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListDuplicatesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.DuplicateService/ListDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
         /// replaced.
-        pub async fn decide_duplicates(
+        pub fn decide_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DecideDuplicatesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.DuplicateService/DecideDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
-        pub async fn search_duplicates(
+        pub fn search_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::SearchDuplicatesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.DuplicateService/SearchDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
         /// and stores nothing.
-        pub async fn compare_collections(
+        pub fn compare_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::CompareCollectionsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.DuplicateService/CompareCollections",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.DuplicateService", "CompareCollections"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod duplicate_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
-    #[async_trait]
-    pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
+    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
+    /// It never pairs the images of different namespaces: see Collection.namespaced.
+    #[tonic::async_trait]
+    pub trait DuplicateService: Send + Sync + 'static {
         /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
         /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
         /// returned instead. A job only examines images that are new or changed since the previous job.
         async fn find_duplicates(
             &self,
             request: tonic::Request<super::FindDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::FindDuplicatesResponse>, tonic::Status>;
         /// Lists the groups that the latest job found, ordered by ID.
         async fn list_duplicates(
             &self,
             request: tonic::Request<super::ListDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListDuplicatesResponse>, tonic::Status>;
         /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
         /// replaced.
         async fn decide_duplicates(
             &self,
             request: tonic::Request<super::DecideDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DecideDuplicatesResponse>, tonic::Status>;
         /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
         async fn search_duplicates(
             &self,
             request: tonic::Request<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::SearchDuplicatesResponse>, tonic::Status>;
         /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
         /// and stores nothing.
         async fn compare_collections(
             &self,
             request: tonic::Request<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CompareCollectionsResponse>, tonic::Status>;
     }
-    /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
-    /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
-    /// It never pairs the images of different namespaces: see Collection.namespaced.
-    #[derive(Debug)]
-    pub struct DuplicateServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> DuplicateServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for DuplicateServiceServer<T>
-    where
-        T: DuplicateService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(
+        DuplicateServiceServer, DuplicateService, "omma.v1.DuplicateService"
+    );
+    impl<S: DuplicateService> DuplicateServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.DuplicateService/FindDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct FindDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::FindDuplicatesRequest>
-                    for FindDuplicatesSvc<T> {
-                        type Response = super::FindDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FindDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::find_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FindDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.find_duplicates(request),
+                    )
                 }
                 "/omma.v1.DuplicateService/ListDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::ListDuplicatesRequest>
-                    for ListDuplicatesSvc<T> {
-                        type Response = super::ListDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::list_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_duplicates(request),
+                    )
                 }
                 "/omma.v1.DuplicateService/DecideDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct DecideDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::DecideDuplicatesRequest>
-                    for DecideDuplicatesSvc<T> {
-                        type Response = super::DecideDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DecideDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::decide_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DecideDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.decide_duplicates(request),
+                    )
                 }
                 "/omma.v1.DuplicateService/SearchDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::SearchDuplicatesRequest>
-                    for SearchDuplicatesSvc<T> {
-                        type Response = super::SearchDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::search_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.search_duplicates(request),
+                    )
                 }
                 "/omma.v1.DuplicateService/CompareCollections" => {
-                    #[allow(non_camel_case_types)]
-                    struct CompareCollectionsSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::CompareCollectionsRequest>
-                    for CompareCollectionsSvc<T> {
-                        type Response = super::CompareCollectionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CompareCollectionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::compare_collections(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CompareCollectionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.compare_collections(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for DuplicateServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
-    impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// The parts of a hit's score. semantic, keywords and boosts add up to Hit.score.
@@ -11316,396 +7981,162 @@ impl Period {
         }
     }
 }
-/// Generated client implementations.
 pub mod image_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
-    /// search that starts afterwards can find the image.
-    ///
-    /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
-    /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
-    #[derive(Debug, Clone)]
-    pub struct ImageServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every"]
+        #[doc = " search that starts afterwards can find the image."] #[doc = ""] #[doc =
+        " Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema"]
+        #[doc =
+        " defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas."]
+        ImageServiceClient
     }
-    impl ImageServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ImageServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ImageServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ImageServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> ImageServiceClient<T> {
         /// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
         /// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
         /// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
-        pub async fn upsert_images(
+        pub fn upsert_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpsertImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UpsertImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/UpsertImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "UpsertImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
         /// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
         /// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
         /// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
         /// unchanged on a new stream.
-        pub async fn ingest_images(
+        pub fn ingest_images(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
                 Message = super::IngestImagesRequest,
             >,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::IngestImagesResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::Call<'_, tonic::Streaming<super::IngestImagesResponse>> {
+            client::streaming(
+                &mut self.0,
                 "/omma.v1.ImageService/IngestImages",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "IngestImages"));
-            self.inner.streaming(req, path, codec).await
+                request.into_streaming_request(),
+            )
         }
         /// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
         /// concurrent updates of different attributes all take effect.
-        pub async fn update_attributes(
+        pub fn update_attributes(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateAttributesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateAttributesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UpdateAttributesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/UpdateAttributes",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "UpdateAttributes"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
-        pub async fn update_matching_images(
+        pub fn update_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateMatchingImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UpdateMatchingImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/UpdateMatchingImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "UpdateMatchingImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns one image. Fails with NOT_FOUND if it does not exist.
-        pub async fn get_image(
+        pub fn get_image(
             &mut self,
             request: impl tonic::IntoRequest<super::GetImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImageResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetImageResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/GetImage",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "GetImage"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
-        pub async fn batch_get_images(
+        pub fn batch_get_images(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchGetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchGetImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::BatchGetImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/BatchGetImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "BatchGetImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes images by ID. Ignores IDs that do not exist.
-        pub async fn delete_images(
+        pub fn delete_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/DeleteImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
         /// exists during the whole listing and its sort key does not change.
-        pub async fn list_images(
+        pub fn list_images(
             &mut self,
             request: impl tonic::IntoRequest<super::ListImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/ListImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "ListImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Counts the images that match a filter, in total and for each value of some attributes (facets).
-        pub async fn count_images(
+        pub fn count_images(
             &mut self,
             request: impl tonic::IntoRequest<super::CountImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::CountImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/CountImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "CountImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
-        pub async fn delete_matching_images(
+        pub fn delete_matching_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteMatchingImagesResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ImageService/DeleteMatchingImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteMatchingImages"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod image_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
-    #[async_trait]
-    pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
+    /// search that starts afterwards can find the image.
+    ///
+    /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
+    /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
+    #[tonic::async_trait]
+    pub trait ImageService: Send + Sync + 'static {
         /// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
         /// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
         /// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
         async fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpsertImagesResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the IngestImages method.
+        ) -> Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>;
         type IngestImagesStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::IngestImagesResponse, tonic::Status>,
+                Item = Result<super::IngestImagesResponse, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         /// Upserts a stream of batches. Each message gets one response when its images are durable, in any order. Images with
         /// the same ID are written in the order in which they were sent. An invalid image gets an error, but affects neither
@@ -11715,654 +8146,144 @@ pub mod image_service_server {
         async fn ingest_images(
             &self,
             request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::IngestImagesStream>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<Self::IngestImagesStream>, tonic::Status>;
         /// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
         /// concurrent updates of different attributes all take effect.
         async fn update_attributes(
             &self,
             request: tonic::Request<super::UpdateAttributesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateAttributesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UpdateAttributesResponse>, tonic::Status>;
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         async fn update_matching_images(
             &self,
             request: tonic::Request<super::UpdateMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpdateMatchingImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UpdateMatchingImagesResponse>, tonic::Status>;
         /// Returns one image. Fails with NOT_FOUND if it does not exist.
         async fn get_image(
             &self,
             request: tonic::Request<super::GetImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImageResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetImageResponse>, tonic::Status>;
         /// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
         async fn batch_get_images(
             &self,
             request: tonic::Request<super::BatchGetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchGetImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::BatchGetImagesResponse>, tonic::Status>;
         /// Deletes images by ID. Ignores IDs that do not exist.
         async fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>;
         /// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
         /// exists during the whole listing and its sort key does not change.
         async fn list_images(
             &self,
             request: tonic::Request<super::ListImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListImagesResponse>, tonic::Status>;
         /// Counts the images that match a filter, in total and for each value of some attributes (facets).
         async fn count_images(
             &self,
             request: tonic::Request<super::CountImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CountImagesResponse>, tonic::Status>;
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
         async fn delete_matching_images(
             &self,
             request: tonic::Request<super::DeleteMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteMatchingImagesResponse>, tonic::Status>;
     }
-    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
-    /// search that starts afterwards can find the image.
-    ///
-    /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
-    /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
-    #[derive(Debug)]
-    pub struct ImageServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ImageServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ImageServiceServer<T>
-    where
-        T: ImageService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(ImageServiceServer, ImageService, "omma.v1.ImageService");
+    impl<S: ImageService> ImageServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.ImageService/UpsertImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpsertImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::UpsertImagesRequest>
-                    for UpsertImagesSvc<T> {
-                        type Response = super::UpsertImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpsertImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::upsert_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpsertImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.upsert_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/IngestImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct IngestImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::StreamingService<super::IngestImagesRequest>
-                    for IngestImagesSvc<T> {
-                        type Response = super::IngestImagesResponse;
-                        type ResponseStream = T::IngestImagesStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::IngestImagesRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::ingest_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = IngestImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::streaming(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.ingest_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/UpdateAttributes" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpdateAttributesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::UpdateAttributesRequest>
-                    for UpdateAttributesSvc<T> {
-                        type Response = super::UpdateAttributesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpdateAttributesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::update_attributes(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpdateAttributesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.update_attributes(request),
+                    )
                 }
                 "/omma.v1.ImageService/UpdateMatchingImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpdateMatchingImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::UpdateMatchingImagesRequest>
-                    for UpdateMatchingImagesSvc<T> {
-                        type Response = super::UpdateMatchingImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpdateMatchingImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::update_matching_images(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpdateMatchingImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.update_matching_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/GetImage" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetImageSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::GetImageRequest>
-                    for GetImageSvc<T> {
-                        type Response = super::GetImageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetImageRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::get_image(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetImageSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_image(request),
+                    )
                 }
                 "/omma.v1.ImageService/BatchGetImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchGetImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::BatchGetImagesRequest>
-                    for BatchGetImagesSvc<T> {
-                        type Response = super::BatchGetImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchGetImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::batch_get_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchGetImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.batch_get_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/DeleteImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::DeleteImagesRequest>
-                    for DeleteImagesSvc<T> {
-                        type Response = super::DeleteImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::delete_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/ListImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::ListImagesRequest>
-                    for ListImagesSvc<T> {
-                        type Response = super::ListImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::list_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/CountImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct CountImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::CountImagesRequest>
-                    for CountImagesSvc<T> {
-                        type Response = super::CountImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CountImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::count_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CountImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.count_images(request),
+                    )
                 }
                 "/omma.v1.ImageService/DeleteMatchingImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteMatchingImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::DeleteMatchingImagesRequest>
-                    for DeleteMatchingImagesSvc<T> {
-                        type Response = super::DeleteMatchingImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteMatchingImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::delete_matching_images(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteMatchingImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_matching_images(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for ImageServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.ImageService";
-    impl<T> tonic::server::NamedService for ImageServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// An embedding model for images and optionally text, an object detector, or an OCR model.
@@ -12587,554 +8508,139 @@ impl ::prost::Name for DeleteModelResponse {
         "/omma.v1.DeleteModelResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod model_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
-    /// copy them from each other by digest.
-    #[derive(Debug, Clone)]
-    pub struct ModelServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes"]
+        #[doc = " copy them from each other by digest."] ModelServiceClient
     }
-    impl ModelServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ModelServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ModelServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ModelServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> ModelServiceClient<T> {
         /// Lists the cluster's models, ordered by name.
-        pub async fn list_models(
+        pub fn list_models(
             &mut self,
             request: impl tonic::IntoRequest<super::ListModelsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListModelsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListModelsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ModelService/ListModels",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ModelService", "ListModels"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
         /// belong to no model are deleted after an hour.
-        pub async fn upload_model_file(
+        pub fn upload_model_file(
             &mut self,
             request: impl tonic::IntoRequest<super::UploadModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UploadModelFileResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::UploadModelFileResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ModelService/UploadModelFile",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ModelService", "UploadModelFile"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
         /// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
         /// MODEL_EXISTS if a different model has the same name.
-        pub async fn load_model(
+        pub fn load_model(
             &mut self,
             request: impl tonic::IntoRequest<super::LoadModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LoadModelResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::LoadModelResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ModelService/LoadModel",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ModelService", "LoadModel"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
         /// of all collections.
-        pub async fn delete_model(
+        pub fn delete_model(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteModelResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteModelResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.ModelService/DeleteModel",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ModelService", "DeleteModel"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod model_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ModelServiceServer.
-    #[async_trait]
-    pub trait ModelService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
+    /// copy them from each other by digest.
+    #[tonic::async_trait]
+    pub trait ModelService: Send + Sync + 'static {
         /// Lists the cluster's models, ordered by name.
         async fn list_models(
             &self,
             request: tonic::Request<super::ListModelsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListModelsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListModelsResponse>, tonic::Status>;
         /// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
         /// belong to no model are deleted after an hour.
         async fn upload_model_file(
             &self,
             request: tonic::Request<super::UploadModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UploadModelFileResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UploadModelFileResponse>, tonic::Status>;
         /// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
         /// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
         /// MODEL_EXISTS if a different model has the same name.
         async fn load_model(
             &self,
             request: tonic::Request<super::LoadModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LoadModelResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::LoadModelResponse>, tonic::Status>;
         /// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
         /// of all collections.
         async fn delete_model(
             &self,
             request: tonic::Request<super::DeleteModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteModelResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteModelResponse>, tonic::Status>;
     }
-    /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
-    /// copy them from each other by digest.
-    #[derive(Debug)]
-    pub struct ModelServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ModelServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ModelServiceServer<T>
-    where
-        T: ModelService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(ModelServiceServer, ModelService, "omma.v1.ModelService");
+    impl<S: ModelService> ModelServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.ModelService/ListModels" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListModelsSvc<T: ModelService>(pub Arc<T>);
-                    impl<
-                        T: ModelService,
-                    > tonic::server::UnaryService<super::ListModelsRequest>
-                    for ListModelsSvc<T> {
-                        type Response = super::ListModelsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListModelsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ModelService>::list_models(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListModelsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_models(request),
+                    )
                 }
                 "/omma.v1.ModelService/UploadModelFile" => {
-                    #[allow(non_camel_case_types)]
-                    struct UploadModelFileSvc<T: ModelService>(pub Arc<T>);
-                    impl<
-                        T: ModelService,
-                    > tonic::server::UnaryService<super::UploadModelFileRequest>
-                    for UploadModelFileSvc<T> {
-                        type Response = super::UploadModelFileResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UploadModelFileRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ModelService>::upload_model_file(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UploadModelFileSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.upload_model_file(request),
+                    )
                 }
                 "/omma.v1.ModelService/LoadModel" => {
-                    #[allow(non_camel_case_types)]
-                    struct LoadModelSvc<T: ModelService>(pub Arc<T>);
-                    impl<
-                        T: ModelService,
-                    > tonic::server::UnaryService<super::LoadModelRequest>
-                    for LoadModelSvc<T> {
-                        type Response = super::LoadModelResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::LoadModelRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ModelService>::load_model(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LoadModelSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.load_model(request),
+                    )
                 }
                 "/omma.v1.ModelService/DeleteModel" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteModelSvc<T: ModelService>(pub Arc<T>);
-                    impl<
-                        T: ModelService,
-                    > tonic::server::UnaryService<super::DeleteModelRequest>
-                    for DeleteModelSvc<T> {
-                        type Response = super::DeleteModelResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteModelRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ModelService>::delete_model(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteModelSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_model(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for ModelServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.ModelService";
-    impl<T> tonic::server::NamedService for ModelServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// What to search for.
@@ -14102,534 +9608,132 @@ impl TextMatchKind {
         }
     }
 }
-/// Generated client implementations.
 pub mod search_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Searches images by image, text or embedding.
-    #[derive(Debug, Clone)]
-    pub struct SearchServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc = " Searches images by image, text or embedding."] SearchServiceClient
     }
-    impl SearchServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> SearchServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SearchServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SearchServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> SearchServiceClient<T> {
         /// Runs one query, and returns a page of hits.
-        pub async fn search(
+        pub fn search(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::SearchResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SearchService/Search",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
         /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
-        pub async fn batch_search(
+        pub fn batch_search(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::BatchSearchResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SearchService/BatchSearch",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
         /// contributes a proportional share of the hits.
-        pub async fn recommend(
+        pub fn recommend(
             &mut self,
             request: impl tonic::IntoRequest<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RecommendResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SearchService/Recommend",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
-        pub async fn embed(
+        pub fn embed(
             &mut self,
             request: impl tonic::IntoRequest<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::EmbedResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SearchService/Embed",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod search_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
-    #[async_trait]
-    pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Searches images by image, text or embedding.
+    #[tonic::async_trait]
+    pub trait SearchService: Send + Sync + 'static {
         /// Runs one query, and returns a page of hits.
         async fn search(
             &self,
             request: tonic::Request<super::SearchRequest>,
-        ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::SearchResponse>, tonic::Status>;
         /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
         /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
         async fn batch_search(
             &self,
             request: tonic::Request<super::BatchSearchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchSearchResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::BatchSearchResponse>, tonic::Status>;
         /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
         /// contributes a proportional share of the hits.
         async fn recommend(
             &self,
             request: tonic::Request<super::RecommendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecommendResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RecommendResponse>, tonic::Status>;
         /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
         async fn embed(
             &self,
             request: tonic::Request<super::EmbedRequest>,
-        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
     }
-    /// Searches images by image, text or embedding.
-    #[derive(Debug)]
-    pub struct SearchServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SearchServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SearchServiceServer<T>
-    where
-        T: SearchService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(SearchServiceServer, SearchService, "omma.v1.SearchService");
+    impl<S: SearchService> SearchServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.SearchService/Search" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::SearchRequest>
-                    for SearchSvc<T> {
-                        type Response = super::SearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.search(request),
+                    )
                 }
                 "/omma.v1.SearchService/BatchSearch" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchSearchSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::BatchSearchRequest>
-                    for BatchSearchSvc<T> {
-                        type Response = super::BatchSearchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchSearchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::batch_search(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchSearchSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.batch_search(request),
+                    )
                 }
                 "/omma.v1.SearchService/Recommend" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::RecommendRequest>
-                    for RecommendSvc<T> {
-                        type Response = super::RecommendResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecommendRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::recommend(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecommendSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.recommend(request),
+                    )
                 }
                 "/omma.v1.SearchService/Embed" => {
-                    #[allow(non_camel_case_types)]
-                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
-                    impl<
-                        T: SearchService,
-                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
-                        type Response = super::EmbedResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EmbedRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SearchService>::embed(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EmbedSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.embed(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for SearchServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.SearchService";
-    impl<T> tonic::server::NamedService for SearchServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 /// A stored query.
@@ -15002,651 +10106,164 @@ impl ::prost::Name for FollowEventsResponse {
         "/omma.v1.FollowEventsResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod subscription_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
-    #[derive(Debug, Clone)]
-    pub struct SubscriptionServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use crate::stubs::client;
+    crate::client_type! {
+        #[doc =
+        " Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator."]
+        SubscriptionServiceClient
     }
-    impl SubscriptionServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> SubscriptionServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> SubscriptionServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            SubscriptionServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> SubscriptionServiceClient<T> {
         /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
         /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
-        pub async fn create_subscription(
+        pub fn create_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateSubscriptionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::CreateSubscriptionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SubscriptionService/CreateSubscription",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "CreateSubscription"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Lists the subscriptions of a collection, the oldest first.
-        pub async fn list_subscriptions(
+        pub fn list_subscriptions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSubscriptionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListSubscriptionsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SubscriptionService/ListSubscriptions",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "ListSubscriptions"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes a subscription and its events.
-        pub async fn delete_subscription(
+        pub fn delete_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteSubscriptionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DeleteSubscriptionResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SubscriptionService/DeleteSubscription",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.SubscriptionService", "DeleteSubscription"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns the events after a cursor. The events of all acknowledged writes are visible.
-        pub async fn list_events(
+        pub fn list_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ListEventsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.v1.SubscriptionService/ListEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "ListEvents"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
         /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
-        pub async fn follow_events(
+        pub fn follow_events(
             &mut self,
             request: impl tonic::IntoRequest<super::FollowEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::FollowEventsResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::Call<'_, tonic::Streaming<super::FollowEventsResponse>> {
+            client::server_streaming(
+                &mut self.0,
                 "/omma.v1.SubscriptionService/FollowEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "FollowEvents"));
-            self.inner.server_streaming(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod subscription_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
-    #[async_trait]
-    pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
+    use crate::stubs::server;
+    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
+    #[tonic::async_trait]
+    pub trait SubscriptionService: Send + Sync + 'static {
         /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
         /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
         async fn create_subscription(
             &self,
             request: tonic::Request<super::CreateSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CreateSubscriptionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CreateSubscriptionResponse>, tonic::Status>;
         /// Lists the subscriptions of a collection, the oldest first.
         async fn list_subscriptions(
             &self,
             request: tonic::Request<super::ListSubscriptionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListSubscriptionsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListSubscriptionsResponse>, tonic::Status>;
         /// Deletes a subscription and its events.
         async fn delete_subscription(
             &self,
             request: tonic::Request<super::DeleteSubscriptionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteSubscriptionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteSubscriptionResponse>, tonic::Status>;
         /// Returns the events after a cursor. The events of all acknowledged writes are visible.
         async fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the FollowEvents method.
+        ) -> Result<tonic::Response<super::ListEventsResponse>, tonic::Status>;
         type FollowEventsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::FollowEventsResponse, tonic::Status>,
+                Item = Result<super::FollowEventsResponse, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
         /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
         async fn follow_events(
             &self,
             request: tonic::Request<super::FollowEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<Self::FollowEventsStream>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<Self::FollowEventsStream>, tonic::Status>;
     }
-    /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
-    #[derive(Debug)]
-    pub struct SubscriptionServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> SubscriptionServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for SubscriptionServiceServer<T>
-    where
-        T: SubscriptionService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    crate::server_type!(
+        SubscriptionServiceServer, SubscriptionService, "omma.v1.SubscriptionService"
+    );
+    impl<S: SubscriptionService> SubscriptionServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.v1.SubscriptionService/CreateSubscription" => {
-                    #[allow(non_camel_case_types)]
-                    struct CreateSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::CreateSubscriptionRequest>
-                    for CreateSubscriptionSvc<T> {
-                        type Response = super::CreateSubscriptionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CreateSubscriptionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::create_subscription(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CreateSubscriptionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.create_subscription(request),
+                    )
                 }
                 "/omma.v1.SubscriptionService/ListSubscriptions" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListSubscriptionsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::ListSubscriptionsRequest>
-                    for ListSubscriptionsSvc<T> {
-                        type Response = super::ListSubscriptionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListSubscriptionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::list_subscriptions(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListSubscriptionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_subscriptions(request),
+                    )
                 }
                 "/omma.v1.SubscriptionService/DeleteSubscription" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::DeleteSubscriptionRequest>
-                    for DeleteSubscriptionSvc<T> {
-                        type Response = super::DeleteSubscriptionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteSubscriptionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::delete_subscription(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteSubscriptionSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_subscription(request),
+                    )
                 }
                 "/omma.v1.SubscriptionService/ListEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListEventsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::UnaryService<super::ListEventsRequest>
-                    for ListEventsSvc<T> {
-                        type Response = super::ListEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::list_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListEventsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_events(request),
+                    )
                 }
                 "/omma.v1.SubscriptionService/FollowEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct FollowEventsSvc<T: SubscriptionService>(pub Arc<T>);
-                    impl<
-                        T: SubscriptionService,
-                    > tonic::server::ServerStreamingService<super::FollowEventsRequest>
-                    for FollowEventsSvc<T> {
-                        type Response = super::FollowEventsResponse;
-                        type ResponseStream = T::FollowEventsStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FollowEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as SubscriptionService>::follow_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FollowEventsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::server_streaming(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.follow_events(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for SubscriptionServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.SubscriptionService";
-    impl<T> tonic::server::NamedService for SubscriptionServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }

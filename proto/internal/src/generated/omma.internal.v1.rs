@@ -4564,544 +4564,131 @@ impl ::prost::Name for JoinResponse {
         "/omma.internal.v1.JoinResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod metadata_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Serves the cluster metadata, and lets nodes join the cluster.
-    #[derive(Debug, Clone)]
-    pub struct MetadataServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc = " Serves the cluster metadata, and lets nodes join the cluster."]
+        MetadataServiceClient
     }
-    impl MetadataServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> MetadataServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> MetadataServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            MetadataServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> MetadataServiceClient<T> {
         /// Returns the node's copy of the metadata. A linearizable read fails with NOT_LEADER if the node cannot serve it.
-        pub async fn get_metadata(
+        pub fn get_metadata(
             &mut self,
             request: impl tonic::IntoRequest<super::GetMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetMetadataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetMetadataResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.MetadataService/GetMetadata",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.MetadataService", "GetMetadata"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Proposes a metadata command. Must be sent to the metadata leader.
-        pub async fn propose_metadata(
+        pub fn propose_metadata(
             &mut self,
             request: impl tonic::IntoRequest<super::ProposeMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProposeMetadataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ProposeMetadataResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.MetadataService/ProposeMetadata",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.MetadataService",
-                        "ProposeMetadata",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
-        pub async fn discover(
+        pub fn discover(
             &mut self,
             request: impl tonic::IntoRequest<super::DiscoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiscoverResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::DiscoverResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.MetadataService/Discover",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Discover"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Adds a node to the cluster, as a learner of the metadata group. Must be sent to the metadata leader.
-        pub async fn join(
+        pub fn join(
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
-        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::JoinResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.MetadataService/Join",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Join"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod metadata_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with MetadataServiceServer.
-    #[async_trait]
-    pub trait MetadataService: std::marker::Send + std::marker::Sync + 'static {
+    use omma_proto::stubs::server;
+    /// Serves the cluster metadata, and lets nodes join the cluster.
+    #[tonic::async_trait]
+    pub trait MetadataService: Send + Sync + 'static {
         /// Returns the node's copy of the metadata. A linearizable read fails with NOT_LEADER if the node cannot serve it.
         async fn get_metadata(
             &self,
             request: tonic::Request<super::GetMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetMetadataResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetMetadataResponse>, tonic::Status>;
         /// Proposes a metadata command. Must be sent to the metadata leader.
         async fn propose_metadata(
             &self,
             request: tonic::Request<super::ProposeMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProposeMetadataResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ProposeMetadataResponse>, tonic::Status>;
         /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
         async fn discover(
             &self,
             request: tonic::Request<super::DiscoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiscoverResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DiscoverResponse>, tonic::Status>;
         /// Adds a node to the cluster, as a learner of the metadata group. Must be sent to the metadata leader.
         async fn join(
             &self,
             request: tonic::Request<super::JoinRequest>,
-        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::JoinResponse>, tonic::Status>;
     }
-    /// Serves the cluster metadata, and lets nodes join the cluster.
-    #[derive(Debug)]
-    pub struct MetadataServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> MetadataServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for MetadataServiceServer<T>
-    where
-        T: MetadataService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        MetadataServiceServer, MetadataService, "omma.internal.v1.MetadataService"
+    );
+    impl<S: MetadataService> MetadataServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.MetadataService/GetMetadata" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetMetadataSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::GetMetadataRequest>
-                    for GetMetadataSvc<T> {
-                        type Response = super::GetMetadataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetMetadataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::get_metadata(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetMetadataSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_metadata(request),
+                    )
                 }
                 "/omma.internal.v1.MetadataService/ProposeMetadata" => {
-                    #[allow(non_camel_case_types)]
-                    struct ProposeMetadataSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::ProposeMetadataRequest>
-                    for ProposeMetadataSvc<T> {
-                        type Response = super::ProposeMetadataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ProposeMetadataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::propose_metadata(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ProposeMetadataSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.propose_metadata(request),
+                    )
                 }
                 "/omma.internal.v1.MetadataService/Discover" => {
-                    #[allow(non_camel_case_types)]
-                    struct DiscoverSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::DiscoverRequest>
-                    for DiscoverSvc<T> {
-                        type Response = super::DiscoverResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DiscoverRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::discover(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DiscoverSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.discover(request),
+                    )
                 }
                 "/omma.internal.v1.MetadataService/Join" => {
-                    #[allow(non_camel_case_types)]
-                    struct JoinSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
-                        type Response = super::JoinResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::JoinRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::join(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = JoinSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.join(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for MetadataServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.MetadataService";
-    impl<T> tonic::server::NamedService for MetadataServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5283,407 +4870,98 @@ impl ::prost::Name for RunTasksResponse {
         "/omma.internal.v1.RunTasksResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod offload_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc =
+        " Lets a remote encoder run inference for a shard node. A remote encoder is either a dedicated encoder node or another"]
+        #[doc =
+        " shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses."]
+        #[doc = ""] #[doc =
+        " An encoder node may only use this service and ShardService.ReadModelFile."]
+        OffloadServiceClient
+    }
+    impl<T: client::Transport> OffloadServiceClient<T> {
+        /// Returns the shard nodes to connect to, and the models to load.
+        pub fn get_encoder_config(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetEncoderConfigRequest>,
+        ) -> client::UnaryCall<'_, super::GetEncoderConfigResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.OffloadService/GetEncoderConfig",
+                request.into_request(),
+            )
+        }
+        /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
+        /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
+        pub fn run_tasks(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
+        ) -> client::Call<'_, tonic::Streaming<super::RunTasksResponse>> {
+            client::streaming(
+                &mut self.0,
+                "/omma.internal.v1.OffloadService/RunTasks",
+                request.into_streaming_request(),
+            )
+        }
+    }
+}
+pub mod offload_service_server {
+    use omma_proto::stubs::server;
     /// Lets a remote encoder run inference for a shard node. A remote encoder is either a dedicated encoder node or another
     /// shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses.
     ///
     /// An encoder node may only use this service and ShardService.ReadModelFile.
-    #[derive(Debug, Clone)]
-    pub struct OffloadServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl OffloadServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> OffloadServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> OffloadServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            OffloadServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns the shard nodes to connect to, and the models to load.
-        pub async fn get_encoder_config(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetEncoderConfigRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetEncoderConfigResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.OffloadService/GetEncoderConfig",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.OffloadService",
-                        "GetEncoderConfig",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
-        /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
-        pub async fn run_tasks(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::RunTasksResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.OffloadService/RunTasks",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.OffloadService", "RunTasks"));
-            self.inner.streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod offload_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with OffloadServiceServer.
-    #[async_trait]
-    pub trait OffloadService: std::marker::Send + std::marker::Sync + 'static {
+    #[tonic::async_trait]
+    pub trait OffloadService: Send + Sync + 'static {
         /// Returns the shard nodes to connect to, and the models to load.
         async fn get_encoder_config(
             &self,
             request: tonic::Request<super::GetEncoderConfigRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetEncoderConfigResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the RunTasks method.
+        ) -> Result<tonic::Response<super::GetEncoderConfigResponse>, tonic::Status>;
         type RunTasksStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::RunTasksResponse, tonic::Status>,
+                Item = Result<super::RunTasksResponse, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
         /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
         async fn run_tasks(
             &self,
             request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::RunTasksStream>, tonic::Status>;
+        ) -> Result<tonic::Response<Self::RunTasksStream>, tonic::Status>;
     }
-    /// Lets a remote encoder run inference for a shard node. A remote encoder is either a dedicated encoder node or another
-    /// shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses.
-    ///
-    /// An encoder node may only use this service and ShardService.ReadModelFile.
-    #[derive(Debug)]
-    pub struct OffloadServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> OffloadServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for OffloadServiceServer<T>
-    where
-        T: OffloadService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        OffloadServiceServer, OffloadService, "omma.internal.v1.OffloadService"
+    );
+    impl<S: OffloadService> OffloadServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.OffloadService/GetEncoderConfig" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetEncoderConfigSvc<T: OffloadService>(pub Arc<T>);
-                    impl<
-                        T: OffloadService,
-                    > tonic::server::UnaryService<super::GetEncoderConfigRequest>
-                    for GetEncoderConfigSvc<T> {
-                        type Response = super::GetEncoderConfigResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetEncoderConfigRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as OffloadService>::get_encoder_config(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetEncoderConfigSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_encoder_config(request),
+                    )
                 }
                 "/omma.internal.v1.OffloadService/RunTasks" => {
-                    #[allow(non_camel_case_types)]
-                    struct RunTasksSvc<T: OffloadService>(pub Arc<T>);
-                    impl<
-                        T: OffloadService,
-                    > tonic::server::StreamingService<super::RunTasksRequest>
-                    for RunTasksSvc<T> {
-                        type Response = super::RunTasksResponse;
-                        type ResponseStream = T::RunTasksStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::RunTasksRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as OffloadService>::run_tasks(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RunTasksSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::streaming(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.run_tasks(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for OffloadServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.OffloadService";
-    impl<T> tonic::server::NamedService for OffloadServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6140,621 +5418,159 @@ impl ::prost::Name for TransferLogNotFlushed {
         "/omma.internal.v1.TransferLogNotFlushed".into()
     }
 }
-/// Generated client implementations.
 pub mod raft_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Raft messages between replicas. Also the format of stored log entries, votes and memberships.
-    #[derive(Debug, Clone)]
-    pub struct RaftServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc =
+        " Raft messages between replicas. Also the format of stored log entries, votes and memberships."]
+        RaftServiceClient
     }
-    impl RaftServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> RaftServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> RaftServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            RaftServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        pub async fn vote(
+    impl<T: client::Transport> RaftServiceClient<T> {
+        pub fn vote(
             &mut self,
             request: impl tonic::IntoRequest<super::VoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::VoteResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RaftService/Vote",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.RaftService", "Vote"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Heartbeats and single append requests.
-        pub async fn append(
+        pub fn append(
             &mut self,
             request: impl tonic::IntoRequest<super::AppendRequest>,
-        ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::AppendResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RaftService/Append",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.RaftService", "Append"));
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Log replication. Requests are pipelined; the responses have the same order.
-        pub async fn stream_append(
+        pub fn stream_append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::AppendResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::Call<'_, tonic::Streaming<super::AppendResponse>> {
+            client::streaming(
+                &mut self.0,
                 "/omma.internal.v1.RaftService/StreamAppend",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.RaftService", "StreamAppend"));
-            self.inner.streaming(req, path, codec).await
+                request.into_streaming_request(),
+            )
         }
         /// The first message has the header, the last one the trailer, and the others have chunks.
-        pub async fn install_snapshot(
+        pub fn install_snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
                 Message = super::InstallSnapshotRequest,
             >,
-        ) -> std::result::Result<
-            tonic::Response<super::InstallSnapshotResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::Call<'_, super::InstallSnapshotResponse> {
+            client::client_streaming(
+                &mut self.0,
                 "/omma.internal.v1.RaftService/InstallSnapshot",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RaftService", "InstallSnapshot"),
-                );
-            self.inner.client_streaming(req, path, codec).await
+                request.into_streaming_request(),
+            )
         }
-        pub async fn transfer_leader(
+        pub fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TransferLeaderResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::TransferLeaderResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RaftService/TransferLeader",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RaftService", "TransferLeader"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod raft_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with RaftServiceServer.
-    #[async_trait]
-    pub trait RaftService: std::marker::Send + std::marker::Sync + 'static {
+    use omma_proto::stubs::server;
+    /// Raft messages between replicas. Also the format of stored log entries, votes and memberships.
+    #[tonic::async_trait]
+    pub trait RaftService: Send + Sync + 'static {
         async fn vote(
             &self,
             request: tonic::Request<super::VoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::VoteResponse>, tonic::Status>;
+        ) -> Result<tonic::Response<super::VoteResponse>, tonic::Status>;
         /// Heartbeats and single append requests.
         async fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
-        ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>;
-        /// Server streaming response type for the StreamAppend method.
+        ) -> Result<tonic::Response<super::AppendResponse>, tonic::Status>;
         type StreamAppendStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::AppendResponse, tonic::Status>,
+                Item = Result<super::AppendResponse, tonic::Status>,
             >
-            + std::marker::Send
+            + Send
             + 'static;
         /// Log replication. Requests are pipelined; the responses have the same order.
         async fn stream_append(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::StreamAppendStream>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<Self::StreamAppendStream>, tonic::Status>;
         /// The first message has the header, the last one the trailer, and the others have chunks.
         async fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
-        ) -> std::result::Result<
-            tonic::Response<super::InstallSnapshotResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::InstallSnapshotResponse>, tonic::Status>;
         async fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TransferLeaderResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>;
     }
-    /// Raft messages between replicas. Also the format of stored log entries, votes and memberships.
-    #[derive(Debug)]
-    pub struct RaftServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> RaftServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for RaftServiceServer<T>
-    where
-        T: RaftService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        RaftServiceServer, RaftService, "omma.internal.v1.RaftService"
+    );
+    impl<S: RaftService> RaftServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.RaftService/Vote" => {
-                    #[allow(non_camel_case_types)]
-                    struct VoteSvc<T: RaftService>(pub Arc<T>);
-                    impl<T: RaftService> tonic::server::UnaryService<super::VoteRequest>
-                    for VoteSvc<T> {
-                        type Response = super::VoteResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::VoteRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::vote(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = VoteSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.vote(request),
+                    )
                 }
                 "/omma.internal.v1.RaftService/Append" => {
-                    #[allow(non_camel_case_types)]
-                    struct AppendSvc<T: RaftService>(pub Arc<T>);
-                    impl<
-                        T: RaftService,
-                    > tonic::server::UnaryService<super::AppendRequest>
-                    for AppendSvc<T> {
-                        type Response = super::AppendResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AppendRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::append(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AppendSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.append(request),
+                    )
                 }
                 "/omma.internal.v1.RaftService/StreamAppend" => {
-                    #[allow(non_camel_case_types)]
-                    struct StreamAppendSvc<T: RaftService>(pub Arc<T>);
-                    impl<
-                        T: RaftService,
-                    > tonic::server::StreamingService<super::AppendRequest>
-                    for StreamAppendSvc<T> {
-                        type Response = super::AppendResponse;
-                        type ResponseStream = T::StreamAppendStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::AppendRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::stream_append(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StreamAppendSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::streaming(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.stream_append(request),
+                    )
                 }
                 "/omma.internal.v1.RaftService/InstallSnapshot" => {
-                    #[allow(non_camel_case_types)]
-                    struct InstallSnapshotSvc<T: RaftService>(pub Arc<T>);
-                    impl<
-                        T: RaftService,
-                    > tonic::server::ClientStreamingService<
-                        super::InstallSnapshotRequest,
-                    > for InstallSnapshotSvc<T> {
-                        type Response = super::InstallSnapshotResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::InstallSnapshotRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::install_snapshot(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InstallSnapshotSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.client_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::client_streaming(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.install_snapshot(request),
+                    )
                 }
                 "/omma.internal.v1.RaftService/TransferLeader" => {
-                    #[allow(non_camel_case_types)]
-                    struct TransferLeaderSvc<T: RaftService>(pub Arc<T>);
-                    impl<
-                        T: RaftService,
-                    > tonic::server::UnaryService<super::TransferLeaderRequest>
-                    for TransferLeaderSvc<T> {
-                        type Response = super::TransferLeaderResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::TransferLeaderRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RaftService>::transfer_leader(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TransferLeaderSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.transfer_leader(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for RaftServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.RaftService";
-    impl<T> tonic::server::NamedService for RaftServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7178,963 +5994,256 @@ impl DiskSpaceLevel {
         }
     }
 }
-/// Generated client implementations.
 pub mod placement_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
-    /// ObserveNode must be sent to the leader of the affected group.
-    #[derive(Debug, Clone)]
-    pub struct PlacementServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc =
+        " The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except"]
+        #[doc = " ObserveNode must be sent to the leader of the affected group."]
+        PlacementServiceClient
     }
-    impl PlacementServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PlacementServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PlacementServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> PlacementServiceClient<T> {
         /// Returns the node's identity, the state of its replicas, and what is on its disk.
-        pub async fn observe_node(
+        pub fn observe_node(
             &mut self,
             request: impl tonic::IntoRequest<super::ObserveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ObserveNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ObserveNodeResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ObserveNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ObserveNode"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
         /// membership_log_index, so that late or repeated requests have no effect.
-        pub async fn change_members(
+        pub fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeMembersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ChangeMembersResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ChangeMembers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ChangeMembers"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Applies one step of a slot move, if it is the next one.
-        pub async fn advance_slot_move(
+        pub fn advance_slot_move(
             &mut self,
             request: impl tonic::IntoRequest<super::AdvanceSlotMoveRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AdvanceSlotMoveResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::AdvanceSlotMoveResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/AdvanceSlotMove",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.PlacementService",
-                        "AdvanceSlotMove",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Reads the next batch of changes from the source group of a slot move.
-        pub async fn export_slots(
+        pub fn export_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportSlotsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ExportSlotsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ExportSlots",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ExportSlots"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Applies a batch of changes to the target group of a slot move.
-        pub async fn import_slots(
+        pub fn import_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportSlotsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ImportSlotsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ImportSlots",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ImportSlots"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Deletes a batch of images whose slots have moved to another group.
-        pub async fn purge_slots(
+        pub fn purge_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::PurgeSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PurgeSlotsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::PurgeSlotsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/PurgeSlots",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "PurgeSlots"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Reads the next batch of subscription events from a group that is being removed from the cluster.
-        pub async fn export_events(
+        pub fn export_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ExportEventsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ExportEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ExportEvents"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Stores a batch of exported events in another group.
-        pub async fn import_events(
+        pub fn import_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ImportEventsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/ImportEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "ImportEvents"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Returns a log index that covers every write that the group has acknowledged so far.
-        pub async fn get_read_index(
+        pub fn get_read_index(
             &mut self,
             request: impl tonic::IntoRequest<super::GetReadIndexRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetReadIndexResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::GetReadIndexResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.PlacementService/GetReadIndex",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "GetReadIndex"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod placement_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    #[async_trait]
-    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+    use omma_proto::stubs::server;
+    /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
+    /// ObserveNode must be sent to the leader of the affected group.
+    #[tonic::async_trait]
+    pub trait PlacementService: Send + Sync + 'static {
         /// Returns the node's identity, the state of its replicas, and what is on its disk.
         async fn observe_node(
             &self,
             request: tonic::Request<super::ObserveNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ObserveNodeResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ObserveNodeResponse>, tonic::Status>;
         /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
         /// membership_log_index, so that late or repeated requests have no effect.
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeMembersResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>;
         /// Applies one step of a slot move, if it is the next one.
         async fn advance_slot_move(
             &self,
             request: tonic::Request<super::AdvanceSlotMoveRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AdvanceSlotMoveResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::AdvanceSlotMoveResponse>, tonic::Status>;
         /// Reads the next batch of changes from the source group of a slot move.
         async fn export_slots(
             &self,
             request: tonic::Request<super::ExportSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportSlotsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ExportSlotsResponse>, tonic::Status>;
         /// Applies a batch of changes to the target group of a slot move.
         async fn import_slots(
             &self,
             request: tonic::Request<super::ImportSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportSlotsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ImportSlotsResponse>, tonic::Status>;
         /// Deletes a batch of images whose slots have moved to another group.
         async fn purge_slots(
             &self,
             request: tonic::Request<super::PurgeSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PurgeSlotsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PurgeSlotsResponse>, tonic::Status>;
         /// Reads the next batch of subscription events from a group that is being removed from the cluster.
         async fn export_events(
             &self,
             request: tonic::Request<super::ExportEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportEventsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ExportEventsResponse>, tonic::Status>;
         /// Stores a batch of exported events in another group.
         async fn import_events(
             &self,
             request: tonic::Request<super::ImportEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportEventsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ImportEventsResponse>, tonic::Status>;
         /// Returns a log index that covers every write that the group has acknowledged so far.
         async fn get_read_index(
             &self,
             request: tonic::Request<super::GetReadIndexRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetReadIndexResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetReadIndexResponse>, tonic::Status>;
     }
-    /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
-    /// ObserveNode must be sent to the leader of the affected group.
-    #[derive(Debug)]
-    pub struct PlacementServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PlacementServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
-    where
-        T: PlacementService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        PlacementServiceServer, PlacementService, "omma.internal.v1.PlacementService"
+    );
+    impl<S: PlacementService> PlacementServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.PlacementService/ObserveNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct ObserveNodeSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ObserveNodeRequest>
-                    for ObserveNodeSvc<T> {
-                        type Response = super::ObserveNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ObserveNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::observe_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ObserveNodeSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.observe_node(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/ChangeMembers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ChangeMembersSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ChangeMembersRequest>
-                    for ChangeMembersSvc<T> {
-                        type Response = super::ChangeMembersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ChangeMembersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::change_members(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ChangeMembersSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.change_members(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/AdvanceSlotMove" => {
-                    #[allow(non_camel_case_types)]
-                    struct AdvanceSlotMoveSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::AdvanceSlotMoveRequest>
-                    for AdvanceSlotMoveSvc<T> {
-                        type Response = super::AdvanceSlotMoveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AdvanceSlotMoveRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::advance_slot_move(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AdvanceSlotMoveSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.advance_slot_move(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/ExportSlots" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportSlotsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ExportSlotsRequest>
-                    for ExportSlotsSvc<T> {
-                        type Response = super::ExportSlotsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportSlotsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::export_slots(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportSlotsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.export_slots(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/ImportSlots" => {
-                    #[allow(non_camel_case_types)]
-                    struct ImportSlotsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ImportSlotsRequest>
-                    for ImportSlotsSvc<T> {
-                        type Response = super::ImportSlotsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ImportSlotsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::import_slots(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ImportSlotsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.import_slots(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/PurgeSlots" => {
-                    #[allow(non_camel_case_types)]
-                    struct PurgeSlotsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::PurgeSlotsRequest>
-                    for PurgeSlotsSvc<T> {
-                        type Response = super::PurgeSlotsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PurgeSlotsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::purge_slots(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PurgeSlotsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.purge_slots(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/ExportEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportEventsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ExportEventsRequest>
-                    for ExportEventsSvc<T> {
-                        type Response = super::ExportEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::export_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportEventsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.export_events(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/ImportEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ImportEventsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::ImportEventsRequest>
-                    for ImportEventsSvc<T> {
-                        type Response = super::ImportEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ImportEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::import_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ImportEventsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.import_events(request),
+                    )
                 }
                 "/omma.internal.v1.PlacementService/GetReadIndex" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetReadIndexSvc<T: PlacementService>(pub Arc<T>);
-                    impl<
-                        T: PlacementService,
-                    > tonic::server::UnaryService<super::GetReadIndexRequest>
-                    for GetReadIndexSvc<T> {
-                        type Response = super::GetReadIndexResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetReadIndexRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_read_index(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetReadIndexSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_read_index(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for PlacementServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.PlacementService";
-    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8368,635 +6477,156 @@ impl ::prost::Name for ResetGroupSlotsResponse {
         "/omma.internal.v1.ResetGroupSlotsResponse".into()
     }
 }
-/// Generated client implementations.
 pub mod recovery_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
-    #[derive(Debug, Clone)]
-    pub struct RecoveryServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc =
+        " Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs."]
+        RecoveryServiceClient
     }
-    impl RecoveryServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> RecoveryServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> RecoveryServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            RecoveryServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
+    impl<T: client::Transport> RecoveryServiceClient<T> {
         /// See omma.v1.ClusterService.RecoverCluster.
-        pub async fn run_recovery(
+        pub fn run_recovery(
             &mut self,
             request: impl tonic::IntoRequest<super::RunRecoveryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RunRecoveryResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RunRecoveryResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RecoveryService/RunRecovery",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RecoveryService", "RunRecovery"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Reports what the node has stored.
-        pub async fn inspect_node(
+        pub fn inspect_node(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::InspectNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::InspectNodeResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RecoveryService/InspectNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RecoveryService", "InspectNode"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Durably moves the node to a later generation.
-        pub async fn raise_fence(
+        pub fn raise_fence(
             &mut self,
             request: impl tonic::IntoRequest<super::RaiseFenceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RaiseFenceResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::RaiseFenceResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RecoveryService/RaiseFence",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RecoveryService", "RaiseFence"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Applies a replica's whole log, and replaces its membership without consensus. Creates the replica if necessary.
-        pub async fn force_quorum(
+        pub fn force_quorum(
             &mut self,
             request: impl tonic::IntoRequest<super::ForceQuorumRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForceQuorumResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ForceQuorumResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RecoveryService/ForceQuorum",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.RecoveryService", "ForceQuorum"),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
         /// Proposes ResetSlots. Must be sent to the group's leader.
-        pub async fn reset_group_slots(
+        pub fn reset_group_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::ResetGroupSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResetGroupSlotsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
+        ) -> client::UnaryCall<'_, super::ResetGroupSlotsResponse> {
+            client::unary(
+                &mut self.0,
                 "/omma.internal.v1.RecoveryService/ResetGroupSlots",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.RecoveryService",
-                        "ResetGroupSlots",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
+                request.into_request(),
+            )
         }
     }
 }
-/// Generated server implementations.
 pub mod recovery_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with RecoveryServiceServer.
-    #[async_trait]
-    pub trait RecoveryService: std::marker::Send + std::marker::Sync + 'static {
+    use omma_proto::stubs::server;
+    /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
+    #[tonic::async_trait]
+    pub trait RecoveryService: Send + Sync + 'static {
         /// See omma.v1.ClusterService.RecoverCluster.
         async fn run_recovery(
             &self,
             request: tonic::Request<super::RunRecoveryRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RunRecoveryResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RunRecoveryResponse>, tonic::Status>;
         /// Reports what the node has stored.
         async fn inspect_node(
             &self,
             request: tonic::Request<super::InspectNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::InspectNodeResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::InspectNodeResponse>, tonic::Status>;
         /// Durably moves the node to a later generation.
         async fn raise_fence(
             &self,
             request: tonic::Request<super::RaiseFenceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RaiseFenceResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::RaiseFenceResponse>, tonic::Status>;
         /// Applies a replica's whole log, and replaces its membership without consensus. Creates the replica if necessary.
         async fn force_quorum(
             &self,
             request: tonic::Request<super::ForceQuorumRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForceQuorumResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ForceQuorumResponse>, tonic::Status>;
         /// Proposes ResetSlots. Must be sent to the group's leader.
         async fn reset_group_slots(
             &self,
             request: tonic::Request<super::ResetGroupSlotsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ResetGroupSlotsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ResetGroupSlotsResponse>, tonic::Status>;
     }
-    /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
-    #[derive(Debug)]
-    pub struct RecoveryServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> RecoveryServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for RecoveryServiceServer<T>
-    where
-        T: RecoveryService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        RecoveryServiceServer, RecoveryService, "omma.internal.v1.RecoveryService"
+    );
+    impl<S: RecoveryService> RecoveryServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.RecoveryService/RunRecovery" => {
-                    #[allow(non_camel_case_types)]
-                    struct RunRecoverySvc<T: RecoveryService>(pub Arc<T>);
-                    impl<
-                        T: RecoveryService,
-                    > tonic::server::UnaryService<super::RunRecoveryRequest>
-                    for RunRecoverySvc<T> {
-                        type Response = super::RunRecoveryResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RunRecoveryRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecoveryService>::run_recovery(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RunRecoverySvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.run_recovery(request),
+                    )
                 }
                 "/omma.internal.v1.RecoveryService/InspectNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct InspectNodeSvc<T: RecoveryService>(pub Arc<T>);
-                    impl<
-                        T: RecoveryService,
-                    > tonic::server::UnaryService<super::InspectNodeRequest>
-                    for InspectNodeSvc<T> {
-                        type Response = super::InspectNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::InspectNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecoveryService>::inspect_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = InspectNodeSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.inspect_node(request),
+                    )
                 }
                 "/omma.internal.v1.RecoveryService/RaiseFence" => {
-                    #[allow(non_camel_case_types)]
-                    struct RaiseFenceSvc<T: RecoveryService>(pub Arc<T>);
-                    impl<
-                        T: RecoveryService,
-                    > tonic::server::UnaryService<super::RaiseFenceRequest>
-                    for RaiseFenceSvc<T> {
-                        type Response = super::RaiseFenceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RaiseFenceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecoveryService>::raise_fence(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RaiseFenceSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.raise_fence(request),
+                    )
                 }
                 "/omma.internal.v1.RecoveryService/ForceQuorum" => {
-                    #[allow(non_camel_case_types)]
-                    struct ForceQuorumSvc<T: RecoveryService>(pub Arc<T>);
-                    impl<
-                        T: RecoveryService,
-                    > tonic::server::UnaryService<super::ForceQuorumRequest>
-                    for ForceQuorumSvc<T> {
-                        type Response = super::ForceQuorumResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ForceQuorumRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecoveryService>::force_quorum(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ForceQuorumSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.force_quorum(request),
+                    )
                 }
                 "/omma.internal.v1.RecoveryService/ResetGroupSlots" => {
-                    #[allow(non_camel_case_types)]
-                    struct ResetGroupSlotsSvc<T: RecoveryService>(pub Arc<T>);
-                    impl<
-                        T: RecoveryService,
-                    > tonic::server::UnaryService<super::ResetGroupSlotsRequest>
-                    for ResetGroupSlotsSvc<T> {
-                        type Response = super::ResetGroupSlotsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ResetGroupSlotsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as RecoveryService>::reset_group_slots(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ResetGroupSlotsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.reset_group_slots(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for RecoveryServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.RecoveryService";
-    impl<T> tonic::server::NamedService for RecoveryServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10649,2463 +8279,717 @@ impl ImageParts {
         }
     }
 }
-/// Generated client implementations.
 pub mod shard_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
+    use omma_proto::stubs::client;
+    omma_proto::client_type! {
+        #[doc =
+        " The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or"]
+        #[doc = " UNKNOWN_GROUP."] #[doc = ""] #[doc =
+        " A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them."]
+        #[doc =
+        " In all requests, the field `client` identifies the original client, for fair queuing."]
+        ShardServiceClient
+    }
+    impl<T: client::Transport> ShardServiceClient<T> {
+        /// Computes the images' fields, proposes them as one command, and responds once it is applied.
+        pub fn upsert_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
+        ) -> client::UnaryCall<'_, super::UpsertImagesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/UpsertImages",
+                request.into_request(),
+            )
+        }
+        /// Returns the results of an earlier attempt of an upsert, without writing anything.
+        pub fn replay_upsert(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplayUpsertRequest>,
+        ) -> client::UnaryCall<'_, super::ReplayUpsertResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ReplayUpsert",
+                request.into_request(),
+            )
+        }
+        pub fn delete_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
+        ) -> client::UnaryCall<'_, super::DeleteImagesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/DeleteImages",
+                request.into_request(),
+            )
+        }
+        pub fn get_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetImagesRequest>,
+        ) -> client::UnaryCall<'_, super::GetImagesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/GetImages",
+                request.into_request(),
+            )
+        }
+        /// Returns the nearest images of one group.
+        pub fn search_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchGroupRequest>,
+        ) -> client::UnaryCall<'_, super::SearchGroupResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/SearchGroup",
+                request.into_request(),
+            )
+        }
+        /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
+        /// node cannot serve immediately.
+        pub fn search_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchGroupsRequest>,
+        ) -> client::UnaryCall<'_, super::SearchGroupsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/SearchGroups",
+                request.into_request(),
+            )
+        }
+        /// Finds the duplicates of images in all groups. Any node can serve it.
+        pub fn match_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MatchImagesRequest>,
+        ) -> client::UnaryCall<'_, super::MatchImagesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/MatchImages",
+                request.into_request(),
+            )
+        }
+        /// Updates the DuplicateState of images, and responds once the change is applied.
+        pub fn change_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeDuplicatesRequest>,
+        ) -> client::UnaryCall<'_, super::ChangeDuplicatesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ChangeDuplicates",
+                request.into_request(),
+            )
+        }
+        /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
+        /// references in this group, and the visible images that references could point to.
+        pub fn get_kept_copies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetKeptCopiesRequest>,
+        ) -> client::UnaryCall<'_, super::GetKeptCopiesResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/GetKeptCopies",
+                request.into_request(),
+            )
+        }
+        /// Locates an image within thumbnails by geometric verification. Any node can serve it.
+        pub fn locate_image(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LocateImageRequest>,
+        ) -> client::UnaryCall<'_, super::LocateImageResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/LocateImage",
+                request.into_request(),
+            )
+        }
+        /// Embeds an image file.
+        pub fn encode_image(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EncodeImageRequest>,
+        ) -> client::UnaryCall<'_, super::EncodeImageResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/EncodeImage",
+                request.into_request(),
+            )
+        }
+        /// Embeds a string.
+        pub fn encode_text(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EncodeTextRequest>,
+        ) -> client::UnaryCall<'_, super::EncodeTextResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/EncodeText",
+                request.into_request(),
+            )
+        }
+        /// Returns a page of one group's images.
+        pub fn list_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListGroupRequest>,
+        ) -> client::UnaryCall<'_, super::ListGroupResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ListGroup",
+                request.into_request(),
+            )
+        }
+        /// Counts one group's images.
+        pub fn count_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CountGroupRequest>,
+        ) -> client::UnaryCall<'_, super::CountGroupResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/CountGroup",
+                request.into_request(),
+            )
+        }
+        /// Removes a collection from a group permanently.
+        pub fn drop_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DropCollectionRequest>,
+        ) -> client::UnaryCall<'_, super::DropCollectionResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/DropCollection",
+                request.into_request(),
+            )
+        }
+        /// Returns the state of this node and its replicas.
+        pub fn get_node_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetNodeStatusRequest>,
+        ) -> client::UnaryCall<'_, super::GetNodeStatusResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/GetNodeStatus",
+                request.into_request(),
+            )
+        }
+        /// Returns digests of one of this node's replicas at recent applied indexes, to compare them with other replicas.
+        pub fn get_digests(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDigestsRequest>,
+        ) -> client::UnaryCall<'_, super::GetDigestsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/GetDigests",
+                request.into_request(),
+            )
+        }
+        /// Starts a snapshot of a collection on the leader's replica, for a backup.
+        pub fn begin_group_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BeginGroupBackupRequest>,
+        ) -> client::UnaryCall<'_, super::BeginGroupBackupResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/BeginGroupBackup",
+                request.into_request(),
+            )
+        }
+        /// Reads records of a snapshot on this node's replica.
+        pub fn read_group_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadGroupBackupRequest>,
+        ) -> client::UnaryCall<'_, super::ReadGroupBackupResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ReadGroupBackup",
+                request.into_request(),
+            )
+        }
+        /// Stores the records of a backup, and responds once they are applied.
+        pub fn import_records(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportRecordsRequest>,
+        ) -> client::UnaryCall<'_, super::ImportRecordsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ImportRecords",
+                request.into_request(),
+            )
+        }
+        /// Stores a part of a model's file on this node.
+        pub fn store_model_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoreModelFileRequest>,
+        ) -> client::UnaryCall<'_, super::StoreModelFileResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/StoreModelFile",
+                request.into_request(),
+            )
+        }
+        /// Reads a part of a model's file, for another node.
+        pub fn read_model_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadModelFileRequest>,
+        ) -> client::UnaryCall<'_, super::ReadModelFileResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ReadModelFile",
+                request.into_request(),
+            )
+        }
+        /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
+        pub fn prepare_model(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrepareModelRequest>,
+        ) -> client::UnaryCall<'_, super::PrepareModelResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/PrepareModel",
+                request.into_request(),
+            )
+        }
+        /// Applies a projection to an embedding. Any node can serve it.
+        pub fn project_embedding(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProjectEmbeddingRequest>,
+        ) -> client::UnaryCall<'_, super::ProjectEmbeddingResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ProjectEmbedding",
+                request.into_request(),
+            )
+        }
+        /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
+        pub fn read_weights(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadWeightsRequest>,
+        ) -> client::UnaryCall<'_, super::ReadWeightsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ReadWeights",
+                request.into_request(),
+            )
+        }
+        /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
+        /// with an older schema, were not matched against the subscription, or were not ordered after the job.
+        pub fn announce_schema(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AnnounceSchemaRequest>,
+        ) -> client::UnaryCall<'_, super::AnnounceSchemaResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/AnnounceSchema",
+                request.into_request(),
+            )
+        }
+        /// Returns the next page of a subscription's events from one group.
+        pub fn list_group_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListGroupEventsRequest>,
+        ) -> client::UnaryCall<'_, super::ListGroupEventsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/ListGroupEvents",
+                request.into_request(),
+            )
+        }
+        /// Returns the subscriptions that have new events in one group, across all collections.
+        pub fn poll_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PollEventsRequest>,
+        ) -> client::UnaryCall<'_, super::PollEventsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/PollEvents",
+                request.into_request(),
+            )
+        }
+    }
+}
+pub mod shard_service_server {
+    use omma_proto::stubs::server;
     /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
     /// UNKNOWN_GROUP.
     ///
     /// A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them.
     /// In all requests, the field `client` identifies the original client, for fair queuing.
-    #[derive(Debug, Clone)]
-    pub struct ShardServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ShardServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ShardServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ShardServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ShardServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Computes the images' fields, proposes them as one command, and responds once it is applied.
-        pub async fn upsert_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UpsertImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpsertImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/UpsertImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "UpsertImages"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the results of an earlier attempt of an upsert, without writing anything.
-        pub async fn replay_upsert(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReplayUpsertRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReplayUpsertResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ReplayUpsert",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ReplayUpsert"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn delete_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/DeleteImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "DeleteImages"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn get_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/GetImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "GetImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the nearest images of one group.
-        pub async fn search_group(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SearchGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchGroupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/SearchGroup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
-        /// node cannot serve immediately.
-        pub async fn search_groups(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SearchGroupsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchGroupsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/SearchGroups",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroups"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Finds the duplicates of images in all groups. Any node can serve it.
-        pub async fn match_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::MatchImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::MatchImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/MatchImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "MatchImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Updates the DuplicateState of images, and responds once the change is applied.
-        pub async fn change_duplicates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ChangeDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ChangeDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ChangeDuplicates"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
-        /// references in this group, and the visible images that references could point to.
-        pub async fn get_kept_copies(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetKeptCopiesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetKeptCopiesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/GetKeptCopies",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "GetKeptCopies"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Locates an image within thumbnails by geometric verification. Any node can serve it.
-        pub async fn locate_image(
-            &mut self,
-            request: impl tonic::IntoRequest<super::LocateImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LocateImageResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/LocateImage",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "LocateImage"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Embeds an image file.
-        pub async fn encode_image(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EncodeImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EncodeImageResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/EncodeImage",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "EncodeImage"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Embeds a string.
-        pub async fn encode_text(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EncodeTextRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EncodeTextResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/EncodeText",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "EncodeText"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns a page of one group's images.
-        pub async fn list_group(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListGroupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ListGroup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "ListGroup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Counts one group's images.
-        pub async fn count_group(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CountGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountGroupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/CountGroup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "CountGroup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Removes a collection from a group permanently.
-        pub async fn drop_collection(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DropCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DropCollectionResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/DropCollection",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "DropCollection"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the state of this node and its replicas.
-        pub async fn get_node_status(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetNodeStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetNodeStatusResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/GetNodeStatus",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "GetNodeStatus"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns digests of one of this node's replicas at recent applied indexes, to compare them with other replicas.
-        pub async fn get_digests(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetDigestsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetDigestsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/GetDigests",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "GetDigests"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Starts a snapshot of a collection on the leader's replica, for a backup.
-        pub async fn begin_group_backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BeginGroupBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginGroupBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/BeginGroupBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "BeginGroupBackup"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Reads records of a snapshot on this node's replica.
-        pub async fn read_group_backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReadGroupBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadGroupBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ReadGroupBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ReadGroupBackup"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores the records of a backup, and responds once they are applied.
-        pub async fn import_records(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ImportRecordsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportRecordsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ImportRecords",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ImportRecords"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores a part of a model's file on this node.
-        pub async fn store_model_file(
-            &mut self,
-            request: impl tonic::IntoRequest<super::StoreModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::StoreModelFileResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/StoreModelFile",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "StoreModelFile"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Reads a part of a model's file, for another node.
-        pub async fn read_model_file(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReadModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadModelFileResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ReadModelFile",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ReadModelFile"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
-        pub async fn prepare_model(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PrepareModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PrepareModelResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/PrepareModel",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "PrepareModel"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Applies a projection to an embedding. Any node can serve it.
-        pub async fn project_embedding(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ProjectEmbeddingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProjectEmbeddingResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ProjectEmbedding",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ProjectEmbedding"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
-        pub async fn read_weights(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReadWeightsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadWeightsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ReadWeights",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "ReadWeights"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
-        /// with an older schema, were not matched against the subscription, or were not ordered after the job.
-        pub async fn announce_schema(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AnnounceSchemaRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AnnounceSchemaResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/AnnounceSchema",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "AnnounceSchema"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the next page of a subscription's events from one group.
-        pub async fn list_group_events(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListGroupEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListGroupEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/ListGroupEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "ListGroupEvents"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the subscriptions that have new events in one group, across all collections.
-        pub async fn poll_events(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PollEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PollEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = omma_proto::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/PollEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "PollEvents"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod shard_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ShardServiceServer.
-    #[async_trait]
-    pub trait ShardService: std::marker::Send + std::marker::Sync + 'static {
+    #[tonic::async_trait]
+    pub trait ShardService: Send + Sync + 'static {
         /// Computes the images' fields, proposes them as one command, and responds once it is applied.
         async fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::UpsertImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>;
         /// Returns the results of an earlier attempt of an upsert, without writing anything.
         async fn replay_upsert(
             &self,
             request: tonic::Request<super::ReplayUpsertRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReplayUpsertResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReplayUpsertResponse>, tonic::Status>;
         async fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>;
         async fn get_images(
             &self,
             request: tonic::Request<super::GetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetImagesResponse>, tonic::Status>;
         /// Returns the nearest images of one group.
         async fn search_group(
             &self,
             request: tonic::Request<super::SearchGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchGroupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::SearchGroupResponse>, tonic::Status>;
         /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
         /// node cannot serve immediately.
         async fn search_groups(
             &self,
             request: tonic::Request<super::SearchGroupsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchGroupsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::SearchGroupsResponse>, tonic::Status>;
         /// Finds the duplicates of images in all groups. Any node can serve it.
         async fn match_images(
             &self,
             request: tonic::Request<super::MatchImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::MatchImagesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::MatchImagesResponse>, tonic::Status>;
         /// Updates the DuplicateState of images, and responds once the change is applied.
         async fn change_duplicates(
             &self,
             request: tonic::Request<super::ChangeDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeDuplicatesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ChangeDuplicatesResponse>, tonic::Status>;
         /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
         /// references in this group, and the visible images that references could point to.
         async fn get_kept_copies(
             &self,
             request: tonic::Request<super::GetKeptCopiesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetKeptCopiesResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetKeptCopiesResponse>, tonic::Status>;
         /// Locates an image within thumbnails by geometric verification. Any node can serve it.
         async fn locate_image(
             &self,
             request: tonic::Request<super::LocateImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LocateImageResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::LocateImageResponse>, tonic::Status>;
         /// Embeds an image file.
         async fn encode_image(
             &self,
             request: tonic::Request<super::EncodeImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EncodeImageResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::EncodeImageResponse>, tonic::Status>;
         /// Embeds a string.
         async fn encode_text(
             &self,
             request: tonic::Request<super::EncodeTextRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EncodeTextResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::EncodeTextResponse>, tonic::Status>;
         /// Returns a page of one group's images.
         async fn list_group(
             &self,
             request: tonic::Request<super::ListGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListGroupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListGroupResponse>, tonic::Status>;
         /// Counts one group's images.
         async fn count_group(
             &self,
             request: tonic::Request<super::CountGroupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountGroupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::CountGroupResponse>, tonic::Status>;
         /// Removes a collection from a group permanently.
         async fn drop_collection(
             &self,
             request: tonic::Request<super::DropCollectionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DropCollectionResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::DropCollectionResponse>, tonic::Status>;
         /// Returns the state of this node and its replicas.
         async fn get_node_status(
             &self,
             request: tonic::Request<super::GetNodeStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetNodeStatusResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetNodeStatusResponse>, tonic::Status>;
         /// Returns digests of one of this node's replicas at recent applied indexes, to compare them with other replicas.
         async fn get_digests(
             &self,
             request: tonic::Request<super::GetDigestsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetDigestsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::GetDigestsResponse>, tonic::Status>;
         /// Starts a snapshot of a collection on the leader's replica, for a backup.
         async fn begin_group_backup(
             &self,
             request: tonic::Request<super::BeginGroupBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BeginGroupBackupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::BeginGroupBackupResponse>, tonic::Status>;
         /// Reads records of a snapshot on this node's replica.
         async fn read_group_backup(
             &self,
             request: tonic::Request<super::ReadGroupBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadGroupBackupResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReadGroupBackupResponse>, tonic::Status>;
         /// Stores the records of a backup, and responds once they are applied.
         async fn import_records(
             &self,
             request: tonic::Request<super::ImportRecordsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportRecordsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ImportRecordsResponse>, tonic::Status>;
         /// Stores a part of a model's file on this node.
         async fn store_model_file(
             &self,
             request: tonic::Request<super::StoreModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::StoreModelFileResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::StoreModelFileResponse>, tonic::Status>;
         /// Reads a part of a model's file, for another node.
         async fn read_model_file(
             &self,
             request: tonic::Request<super::ReadModelFileRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadModelFileResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReadModelFileResponse>, tonic::Status>;
         /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
         async fn prepare_model(
             &self,
             request: tonic::Request<super::PrepareModelRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PrepareModelResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PrepareModelResponse>, tonic::Status>;
         /// Applies a projection to an embedding. Any node can serve it.
         async fn project_embedding(
             &self,
             request: tonic::Request<super::ProjectEmbeddingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProjectEmbeddingResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ProjectEmbeddingResponse>, tonic::Status>;
         /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
         async fn read_weights(
             &self,
             request: tonic::Request<super::ReadWeightsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReadWeightsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ReadWeightsResponse>, tonic::Status>;
         /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
         /// with an older schema, were not matched against the subscription, or were not ordered after the job.
         async fn announce_schema(
             &self,
             request: tonic::Request<super::AnnounceSchemaRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AnnounceSchemaResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::AnnounceSchemaResponse>, tonic::Status>;
         /// Returns the next page of a subscription's events from one group.
         async fn list_group_events(
             &self,
             request: tonic::Request<super::ListGroupEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListGroupEventsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::ListGroupEventsResponse>, tonic::Status>;
         /// Returns the subscriptions that have new events in one group, across all collections.
         async fn poll_events(
             &self,
             request: tonic::Request<super::PollEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PollEventsResponse>,
-            tonic::Status,
-        >;
+        ) -> Result<tonic::Response<super::PollEventsResponse>, tonic::Status>;
     }
-    /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
-    /// UNKNOWN_GROUP.
-    ///
-    /// A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them.
-    /// In all requests, the field `client` identifies the original client, for fair queuing.
-    #[derive(Debug)]
-    pub struct ShardServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ShardServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ShardServiceServer<T>
-    where
-        T: ShardService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
+    omma_proto::server_type!(
+        ShardServiceServer, ShardService, "omma.internal.v1.ShardService"
+    );
+    impl<S: ShardService> ShardServiceServer<S> {
+        fn route(
+            &self,
+            request: tonic::codegen::http::Request<tonic::body::Body>,
+        ) -> server::Responding {
+            let service = self.service.clone();
+            let limits = self.limits;
+            match request.uri().path() {
                 "/omma.internal.v1.ShardService/UpsertImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct UpsertImagesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::UpsertImagesRequest>
-                    for UpsertImagesSvc<T> {
-                        type Response = super::UpsertImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UpsertImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::upsert_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UpsertImagesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.upsert_images(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ReplayUpsert" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReplayUpsertSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ReplayUpsertRequest>
-                    for ReplayUpsertSvc<T> {
-                        type Response = super::ReplayUpsertResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReplayUpsertRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::replay_upsert(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReplayUpsertSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.replay_upsert(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/DeleteImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteImagesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::DeleteImagesRequest>
-                    for DeleteImagesSvc<T> {
-                        type Response = super::DeleteImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::delete_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteImagesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.delete_images(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/GetImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetImagesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::GetImagesRequest>
-                    for GetImagesSvc<T> {
-                        type Response = super::GetImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::get_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetImagesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_images(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/SearchGroup" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchGroupSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::SearchGroupRequest>
-                    for SearchGroupSvc<T> {
-                        type Response = super::SearchGroupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchGroupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::search_group(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchGroupSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.search_group(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/SearchGroups" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchGroupsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::SearchGroupsRequest>
-                    for SearchGroupsSvc<T> {
-                        type Response = super::SearchGroupsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchGroupsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::search_groups(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchGroupsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.search_groups(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/MatchImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct MatchImagesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::MatchImagesRequest>
-                    for MatchImagesSvc<T> {
-                        type Response = super::MatchImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::MatchImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::match_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = MatchImagesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.match_images(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ChangeDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct ChangeDuplicatesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ChangeDuplicatesRequest>
-                    for ChangeDuplicatesSvc<T> {
-                        type Response = super::ChangeDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ChangeDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::change_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ChangeDuplicatesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.change_duplicates(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/GetKeptCopies" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetKeptCopiesSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::GetKeptCopiesRequest>
-                    for GetKeptCopiesSvc<T> {
-                        type Response = super::GetKeptCopiesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetKeptCopiesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::get_kept_copies(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetKeptCopiesSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_kept_copies(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/LocateImage" => {
-                    #[allow(non_camel_case_types)]
-                    struct LocateImageSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::LocateImageRequest>
-                    for LocateImageSvc<T> {
-                        type Response = super::LocateImageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::LocateImageRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::locate_image(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LocateImageSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.locate_image(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/EncodeImage" => {
-                    #[allow(non_camel_case_types)]
-                    struct EncodeImageSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::EncodeImageRequest>
-                    for EncodeImageSvc<T> {
-                        type Response = super::EncodeImageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EncodeImageRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::encode_image(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EncodeImageSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.encode_image(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/EncodeText" => {
-                    #[allow(non_camel_case_types)]
-                    struct EncodeTextSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::EncodeTextRequest>
-                    for EncodeTextSvc<T> {
-                        type Response = super::EncodeTextResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EncodeTextRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::encode_text(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EncodeTextSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.encode_text(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ListGroup" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListGroupSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ListGroupRequest>
-                    for ListGroupSvc<T> {
-                        type Response = super::ListGroupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListGroupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::list_group(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListGroupSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_group(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/CountGroup" => {
-                    #[allow(non_camel_case_types)]
-                    struct CountGroupSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::CountGroupRequest>
-                    for CountGroupSvc<T> {
-                        type Response = super::CountGroupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CountGroupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::count_group(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CountGroupSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.count_group(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/DropCollection" => {
-                    #[allow(non_camel_case_types)]
-                    struct DropCollectionSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::DropCollectionRequest>
-                    for DropCollectionSvc<T> {
-                        type Response = super::DropCollectionResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DropCollectionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::drop_collection(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DropCollectionSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.drop_collection(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/GetNodeStatus" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetNodeStatusSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::GetNodeStatusRequest>
-                    for GetNodeStatusSvc<T> {
-                        type Response = super::GetNodeStatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetNodeStatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::get_node_status(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetNodeStatusSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_node_status(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/GetDigests" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetDigestsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::GetDigestsRequest>
-                    for GetDigestsSvc<T> {
-                        type Response = super::GetDigestsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetDigestsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::get_digests(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetDigestsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.get_digests(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/BeginGroupBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct BeginGroupBackupSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::BeginGroupBackupRequest>
-                    for BeginGroupBackupSvc<T> {
-                        type Response = super::BeginGroupBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BeginGroupBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::begin_group_backup(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BeginGroupBackupSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.begin_group_backup(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ReadGroupBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadGroupBackupSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ReadGroupBackupRequest>
-                    for ReadGroupBackupSvc<T> {
-                        type Response = super::ReadGroupBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadGroupBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::read_group_backup(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadGroupBackupSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.read_group_backup(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ImportRecords" => {
-                    #[allow(non_camel_case_types)]
-                    struct ImportRecordsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ImportRecordsRequest>
-                    for ImportRecordsSvc<T> {
-                        type Response = super::ImportRecordsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ImportRecordsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::import_records(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ImportRecordsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.import_records(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/StoreModelFile" => {
-                    #[allow(non_camel_case_types)]
-                    struct StoreModelFileSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::StoreModelFileRequest>
-                    for StoreModelFileSvc<T> {
-                        type Response = super::StoreModelFileResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::StoreModelFileRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::store_model_file(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StoreModelFileSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.store_model_file(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ReadModelFile" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadModelFileSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ReadModelFileRequest>
-                    for ReadModelFileSvc<T> {
-                        type Response = super::ReadModelFileResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadModelFileRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::read_model_file(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadModelFileSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.read_model_file(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/PrepareModel" => {
-                    #[allow(non_camel_case_types)]
-                    struct PrepareModelSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::PrepareModelRequest>
-                    for PrepareModelSvc<T> {
-                        type Response = super::PrepareModelResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PrepareModelRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::prepare_model(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PrepareModelSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.prepare_model(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ProjectEmbedding" => {
-                    #[allow(non_camel_case_types)]
-                    struct ProjectEmbeddingSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ProjectEmbeddingRequest>
-                    for ProjectEmbeddingSvc<T> {
-                        type Response = super::ProjectEmbeddingResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ProjectEmbeddingRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::project_embedding(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ProjectEmbeddingSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.project_embedding(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ReadWeights" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReadWeightsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ReadWeightsRequest>
-                    for ReadWeightsSvc<T> {
-                        type Response = super::ReadWeightsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReadWeightsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::read_weights(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReadWeightsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.read_weights(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/AnnounceSchema" => {
-                    #[allow(non_camel_case_types)]
-                    struct AnnounceSchemaSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::AnnounceSchemaRequest>
-                    for AnnounceSchemaSvc<T> {
-                        type Response = super::AnnounceSchemaResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AnnounceSchemaRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::announce_schema(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AnnounceSchemaSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.announce_schema(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/ListGroupEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListGroupEventsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::ListGroupEventsRequest>
-                    for ListGroupEventsSvc<T> {
-                        type Response = super::ListGroupEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListGroupEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::list_group_events(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListGroupEventsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.list_group_events(request),
+                    )
                 }
                 "/omma.internal.v1.ShardService/PollEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct PollEventsSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::PollEventsRequest>
-                    for PollEventsSvc<T> {
-                        type Response = super::PollEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PollEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::poll_events(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PollEventsSvc(inner);
-                        let codec = omma_proto::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| service.poll_events(request),
+                    )
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => server::unimplemented(),
             }
         }
-    }
-    impl<T> Clone for ShardServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.ShardService";
-    impl<T> tonic::server::NamedService for ShardServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
     }
 }
