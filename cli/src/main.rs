@@ -28,6 +28,7 @@ mod table;
 
 use command_line::{Cli, Command};
 use omma_cli_common::{causes, http_client, store, text};
+use omma_media_worker as _;
 
 fn main() -> ! {
     let exit_code = run_command();

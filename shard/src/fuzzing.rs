@@ -9,7 +9,6 @@ pub use crate::group::fuzzing::raft;
 pub use crate::images::fuzzing::{snapshot, stored};
 pub use crate::log::fuzzing::segments;
 pub use crate::metadata::fuzzing::metadata;
-pub use omma_encoder::fuzzing::{image_file, reduced_jpeg};
 pub use omma_index::attributes::fuzzing::attributes;
 pub use omma_index::fuzzing::vector_index;
 

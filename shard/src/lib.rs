@@ -63,6 +63,8 @@ use futures::future::LocalBoxFuture;
 pub use memory::free_memory_bytes;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::shutdown::{self, Shutdown};
+#[cfg(test)]
+use omma_media_worker as _;
 use omma_server::admin::HealthSource;
 use omma_server::security::{peer_dialer, peer_port_security};
 pub use runtime::runtime;

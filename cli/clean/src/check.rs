@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use omma_client::proto::Image;
-use omma_decode::Renderer;
+use omma_media::render::Renderer;
 use omma_sync::ids::{container_id, source_file_id};
 use omma_sync::kind::is_archive;
 use omma_sync::originals::original_digest;

@@ -38,6 +38,9 @@ mod undo;
 mod user_data;
 mod xattrs;
 
+#[cfg(test)]
+use omma_media_worker as _;
+
 pub use check::{Options, PlannedFile};
 pub use guard::Strictness;
 pub use images::DuplicatePair;

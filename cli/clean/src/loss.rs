@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use omma_client::attributes::strings;
 use omma_cluster::duplicates::{FileAttributesView, FileQuality, find_extra_data};
 use omma_common::file_attributes::{Attributes, from_json};
-use omma_decode::Renderer;
+use omma_media::render::Renderer;
 use omma_sync::kind::{self, FileKind};
 use omma_sync::{ImageSizeLimits, infer_capture_time, sidecars};
 

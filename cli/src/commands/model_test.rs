@@ -13,7 +13,8 @@ use image::{ImageFormat, Rgb, RgbImage};
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_encoder::{CropMode, Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
+use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
+use omma_media::prepare::CropMode;
 use serde_json::json;
 
 use super::Context;

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::Path;
 
-use omma_decode::{SNIFFED_BYTES, SniffResult, sniff};
+use omma_media::format::{SNIFFED_BYTES, SniffResult, sniff};
 
 /// What a file contains, which determines how it is indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -53,6 +53,9 @@ mod sources;
 mod state;
 mod watch;
 
+#[cfg(test)]
+use omma_media_worker as _;
+
 pub use attributes::{AttributesById, read_column};
 pub use changes::missing_images::PruneMode;
 pub use error::{SyncError, is_unavailable, run_blocking};

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use omma_client::proto::{Collection, Image};
 use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
-use omma_decode::Renderer;
+use omma_media::render::Renderer;
 
 pub use self::verified_file::VerifiedFile;
 pub use self::video::{VerifiedVideo, VideoVerifier};

@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| omma_shard::fuzzing::reduced_jpeg(bytes));
+libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| omma_media_worker::fuzzing::reduced_jpeg(bytes));

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use omma_fetch::PinnedPackage;
 use omma_integration_tests::images::{jpeg, scene};
+use omma_media_worker as _;
 use serde_json::Value;
 
 use crate::documents::svg;
@@ -34,7 +35,7 @@ fn render_sign(content: &str) -> Result<bytes::Bytes> {
     ));
     let page = 0;
     let width = 632;
-    let jpeg_bytes = omma_decode::Renderer::default().render_preview(file.as_bytes(), page, width);
+    let jpeg_bytes = omma_media::render::Renderer::default().render_preview(file.as_bytes(), page, width);
     Ok(jpeg_bytes.map_err(anyhow::Error::msg)?.into())
 }
 

@@ -29,7 +29,7 @@ fn build_broken_node(bug: &str, options: ClusterOptions) -> Result<ClusterOption
         "build",
         "--workspace",
         "--features",
-        "omma-shard/broken",
+        "omma-shard-bin/broken",
         "--bin",
         "omma-shard-broken",
     ];

@@ -15,6 +15,7 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use image::{ImageFormat, RgbImage};
 use omma_common::deadline::Deadline;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow};
+use omma_media_worker as _;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use omma_common::deadline::Deadline;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow, ModelSource};
+use omma_media_worker as _;
 
 /// Images in flight: enough to keep decoding and inference busy.
 const IN_FLIGHT: usize = 16;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow, ModelSource};
+use omma_media_worker as _;
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
 

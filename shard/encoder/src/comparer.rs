@@ -3,9 +3,9 @@
 //! Thumbnails are untrusted, because a small uploaded JPEG is reused as its own thumbnail. Each thread therefore runs
 //! its comparisons in a sandboxed child process.
 
-mod child;
 #[cfg(test)]
 mod queue_tests;
+mod reply;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_media::compare::{Compare, ComparisonFailed, Mode, Request};
 use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Failure, Sandbox, Task};
 use omma_server::log_limit::{LogLimit, LogPermit};
@@ -23,7 +24,7 @@ use crate::error::{deadline_exceeded, spawn_error};
 use crate::pipeline::capacity::{QueueCapacity, Reservation};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::job_share;
-use child::{CompareWorker, Mode, Reply, Request};
+use reply::Reply;
 
 /// The maximum number of queued requests.
 const MAX_QUEUED_BATCHES: usize = 1024;
@@ -50,11 +51,6 @@ pub struct Comparison {
     /// The similarity after alignment, from 0 to 1.
     pub similarity: f32,
 }
-
-/// A pair could not be compared, because a thumbnail is unreadable, or the child process crashed or timed out on any
-/// pair of the request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct ComparisonFailed;
 
 /// The result for one pair. `Ok(None)` means that the images are unrelated.
 pub type ComparisonResult = Result<Option<Comparison>, ComparisonFailed>;
@@ -215,10 +211,30 @@ fn serve(queue: &FairQueue<Batch>, is_background: bool) {
     });
 }
 
-fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
+/// Returns the request to the child process, and its binary payload.
+fn build_request(thumbnail: &[u8], candidates: &[Candidate], mode: Mode) -> (Request, Vec<u8>) {
+    let files: Vec<&[u8]> = [thumbnail]
+        .into_iter()
+        .chain(candidates.iter().map(|c| &c.thumbnail[..]))
+        .collect();
+    let candidates = candidates
+        .iter()
+        .map(|candidate| (candidate.thumbnail.len(), candidate.is_first))
+        .collect();
+    (
+        Request {
+            mode,
+            thumbnail_len: thumbnail.len(),
+            candidates,
+        },
+        files.concat(),
+    )
+}
+
+fn run(sandbox: &mut Sandbox<Compare>, batch: &Batch) -> BatchResult {
     static FAILURE_LOG_LIMIT: LogLimit = LogLimit::new();
     // The sandbox takes its untrusted input as one `file`, which here holds all the thumbnails.
-    let (request, file) = Request::new(&batch.thumbnail, &batch.candidates, batch.mode);
+    let (request, file) = build_request(&batch.thumbnail, &batch.candidates, batch.mode);
     let task = Task {
         request: &request,
         file: &file,
@@ -259,7 +275,7 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
         .candidates
         .iter()
         .map(|_| match replies.next() {
-            Some(Ok(reply)) => Ok(reply.and_then(Reply::validate)),
+            Some(Ok(reply)) => Ok(reply.map(Reply::from).and_then(Reply::validate)),
             Some(Err(ComparisonFailed)) | None => Err(ComparisonFailed),
         })
         .collect())

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use omma_common::error::{ApiError, Reason};
-use omma_decode::{DecodeError, Limit};
+use omma_media::error::{DecodeError, Limit};
 
 const MAX_MESSAGE_CHARACTERS: usize = 500;
 

@@ -1,7 +1,8 @@
 //! Computes embeddings of images and text.
 //!
-//! An image file is decoded and preprocessed in a sandboxed child process. ONNX Runtime then runs the model on the
-//! pixels. The model and its preprocessing determine the vector space, which [`EncoderInfo::space_id`] identifies.
+//! An image file is decoded and preprocessed in a sandboxed child process, so the executable must link
+//! `omma-media-worker`. ONNX Runtime then runs the model on the pixels. The model and its preprocessing determine the
+//! vector space, which [`EncoderInfo::space_id`] identifies.
 //!
 //! Client requests and background jobs, such as backfills, use separate pipelines. Within a pipeline, images are queued
 //! fairly by [`Flow`]: a flow consists of either the queries or the writes of one tenant.
@@ -9,7 +10,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `pipeline` | The queues and threads for decoding and inference, which tenants share fairly |
-//! | `prepare` | Decoding, preprocessing and thumbnails |
+//! | `decoder` | Requests to the media worker, for model inputs and thumbnails |
 //! | `inference` | ONNX Runtime sessions on CPUs and GPUs |
 //! | `text` | Text embeddings |
 //! | `model`, `loaded` | Reading a model's files, and holding its sessions |
@@ -24,6 +25,7 @@
 //!
 //! use omma_common::deadline::Deadline;
 //! use omma_encoder::{Encoder, EncoderConfig};
+//! use omma_media_worker as _;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let encoder = Encoder::start(EncoderConfig::default())?;
@@ -42,6 +44,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use decoder::Decoder;
 use inference::runtime::{self, Runtime};
 use model::Model;
 use model::footprint::Footprint;
@@ -51,16 +54,18 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_common::{boxes, telemetry};
+use omma_media::RgbImage;
+use omma_media::prepare::Options;
+#[cfg(test)]
+use omma_media_worker as _;
 use omma_proto::v1::BoundingBox;
 use pipeline::budget::Budget;
 use pipeline::{EncodeSpec, Pipeline, Workload};
-use prepare::decoder::{Decoder, Options};
 use tracing::Instrument;
 
 mod comparer;
+mod decoder;
 mod error;
-#[doc(hidden)]
-pub mod fuzzing;
 mod inference;
 mod loaded;
 mod metrics;
@@ -68,12 +73,10 @@ mod model;
 mod offload;
 mod os;
 mod pipeline;
-mod prepare;
 mod text;
 mod transformer;
 
-pub use comparer::{Candidate, Comparer, Comparison, ComparisonFailed, ComparisonResult};
-pub use image::RgbImage;
+pub use comparer::{Candidate, Comparer, Comparison, ComparisonResult};
 pub use inference::device::Device;
 pub use inference::gpu::GpuSelfTest;
 pub use inference::graph::{Graph, GraphLoader};
@@ -83,7 +86,6 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
-pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::{exit_process, return_free_memory};
 pub use pipeline::budget::max_image_memory;
 pub use pipeline::fair_queue::Flow;
@@ -93,8 +95,6 @@ pub use pipeline::placement::Load;
 pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
 pub use pipeline::{EncodedImage, EncoderCounters};
-pub use prepare::crop_mode::CropMode;
-pub use prepare::single_color::is_single_color;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::detector::ObjectSelector;
 pub use transformer::{Precision, check_architecture};

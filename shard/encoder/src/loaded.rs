@@ -10,6 +10,7 @@ use std::sync::Arc;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_media::prepare::CropMode;
 
 use crate::error::{BoxError, no_encoder, spawn_error, unusable_model};
 use crate::inference::gpu::simulated::GpuSimulation;
@@ -23,7 +24,7 @@ use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::speed::Speed;
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEmbedder};
-use crate::{Calibration, CropMode, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding, os};
+use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const DEFAULT_GPU_BATCH_SIZE: usize = 32;

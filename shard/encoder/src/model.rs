@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use omma_common::error::ApiError;
 use omma_common::models;
+use omma_media::prepare::Preprocessing;
 
 use super::error::{no_encoder, unusable_model};
-use super::prepare::preprocess::Preprocessing;
 use super::transformer::{Modality, Transformer};
 use projection::Projection;
 

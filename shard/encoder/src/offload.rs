@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_media::prepare::{CropMode, Preprocessing};
 
 use crate::error::BoxError;
 use crate::inference::gpu::{cosine, synthetic_image};
 use crate::pipeline::Infer;
 use crate::pipeline::model_queue::ModelQueue;
-use crate::prepare::preprocess::Preprocessing;
-use crate::{CropMode, Encoder, Flow, InferenceRequest, Load, LoadedModel, OffloadedTask, RemoteEncoderHandle};
+use crate::{Encoder, Flow, InferenceRequest, Load, LoadedModel, OffloadedTask, RemoteEncoderHandle};
 
 /// The minimum cosine similarity between two nodes' embeddings of the test image. It allows for one node computing in 8
 /// bits and the other in 16.

@@ -48,12 +48,13 @@ use self::decode::{PipelineState, spawn};
 use self::latest_start::LatestStart;
 use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
+use omma_media::prepare::{Options, View};
+
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
+use super::decoder::ModelInput;
 use super::error::{BoxError, deadline_exceeded};
 use super::metrics::{IMAGES, IMAGES_OK};
-use super::prepare::crop_mode::View;
-use super::prepare::decoder::{ModelInput, Options};
 
 /// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
@@ -85,7 +86,7 @@ pub struct EncodedImage {
     /// A small JPEG of the image; empty unless requested.
     pub thumbnail: Bytes,
     /// The decoded image; empty unless requested.
-    pub pixels: image::RgbImage,
+    pub pixels: omma_media::RgbImage,
     /// The names of the dominant colors at the center of the image, the most common first.
     pub colors: Vec<&'static str>,
     /// Attributes extracted from the file's metadata.

@@ -2,6 +2,7 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
+mod colors;
 mod encoder;
 pub(crate) mod words;
 

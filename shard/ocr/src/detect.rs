@@ -6,7 +6,8 @@
 //! rectangle to the full line. The thresholds are the ones that PP-OCR publishes.
 
 use omma_common::error::ApiError;
-use omma_encoder::{Graph, RgbImage};
+use omma_encoder::Graph;
+use omma_media::RgbImage;
 
 use crate::geometry::{Point, Quad, RotatedRect};
 use crate::preprocess::{Normalization, to_input_tensor};

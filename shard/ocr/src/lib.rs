@@ -11,7 +11,8 @@
 //!
 //! use omma_common::deadline::Deadline;
 //! use omma_common::error::ApiError;
-//! use omma_encoder::{GraphLoader, RgbImage};
+//! use omma_encoder::GraphLoader;
+//! use omma_media::RgbImage;
 //! use omma_ocr::{ModelFiles, OcrEngine};
 //!
 //! fn print_text(graph_loader: GraphLoader, model_folder: &Path, image: &RgbImage) -> Result<(), ApiError> {
@@ -43,7 +44,8 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_TEXT_LINES;
 use omma_common::models::ocr_space;
-use omma_encoder::{Graph, GraphLoader, RgbImage};
+use omma_encoder::{Graph, GraphLoader};
+use omma_media::RgbImage;
 use omma_proto::v1::{TextLine, VectorSpace};
 use omma_server::fair::{FairSemaphore, Permits};
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! Converts images to model inputs. The interpolation follows OpenCV, because the models were trained with it.
 
-use omma_encoder::RgbImage;
+use omma_media::RgbImage;
 
 use crate::geometry::Quad;
 

@@ -4,7 +4,8 @@
 //! with greedy CTC decoding: Graves et al., "Connectionist temporal classification" (2006).
 
 use omma_common::error::ApiError;
-use omma_encoder::{Graph, RgbImage};
+use omma_encoder::Graph;
+use omma_media::RgbImage;
 
 use crate::alphabet::parse_character_dict;
 use crate::preprocess::{Normalization, rotate_counterclockwise, to_input_tensor};

@@ -10,6 +10,7 @@ use image::{ImageFormat, RgbImage};
 use omma_cluster::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 use omma_index::attributes::AttributeIndex;
 use omma_index::{IndexError, LiveIndex, MaintenanceContext};
+use omma_media_worker::fuzzing::{image_file, reduced_jpeg};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as internal;
 use omma_proto_internal::v1::metadata_command::Command;

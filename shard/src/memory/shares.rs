@@ -1,6 +1,7 @@
 //! Divides `--memory-limit-mib`, the memory budget of a shard node, among its components.
 
-use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_image_memory};
+use omma_encoder::{EncoderConfig, max_image_memory};
+use omma_media::MAX_DECODE_BYTES_PER_PIXEL;
 
 /// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;

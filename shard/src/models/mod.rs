@@ -28,7 +28,8 @@ use omma_cluster::model_files::{self, Digest};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::models::strip_uncropped_suffix;
-use omma_encoder::{Calibration, CropMode, LoadedModel, ScoreScale};
+use omma_encoder::{Calibration, LoadedModel, ScoreScale};
+use omma_media::prepare::CropMode;
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use omma_proto_internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_server::metrics::Scrape;
@@ -101,7 +102,7 @@ impl Models {
     ) -> Option<LoadedModel> {
         let model_space_id = strip_uncropped_suffix(space_id);
         let crop_mode = match parts {
-            ImageParts::Regions => CropMode::from_regions(boxes),
+            ImageParts::Regions => CropMode::Regions(boxes.iter().copied().map(omma_common::boxes::to_array).collect()),
             // Each model has two vector spaces. Its base space (`model_space_id`) uses the model's own preprocessing,
             // which may crop the image. The other space embeds uncropped images, and is handled by the last two arms.
             _ if model_space_id == space_id => CropMode::ModelDefault,

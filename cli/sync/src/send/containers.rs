@@ -17,7 +17,7 @@ use omma_client::proto::Image;
 use omma_client::{ClientError, ListOptions};
 use omma_common::file_attributes::Attributes;
 use omma_common::limits::{MAX_ID_BYTES, MAX_IDS};
-use omma_decode::MAX_PAGES;
+use omma_media::MAX_PAGES;
 use tempfile::TempPath;
 
 use super::SyncStateTrust;

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use omma_client::attributes::{float, string};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_common::frames::{SECOND, VIDEO};
-use omma_decode::{MAX_PAGES, Renderer};
+use omma_media::MAX_PAGES;
+use omma_media::render::Renderer;
 use tokio::sync::mpsc;
 
 use super::archive;

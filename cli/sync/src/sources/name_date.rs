@@ -1,7 +1,7 @@
 //! Infers the capture time from a file name. Chat images, screenshots and many videos have no other date.
 
 use omma_common::file_attributes::{Attributes, SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
-use omma_decode::FileMetadata;
+use omma_media::metadata::FileMetadata;
 
 const MIN_YEAR: u32 = 1900;
 /// Eight digits without separators could be any number, so they only count as a date in the era of digital cameras.

@@ -11,7 +11,7 @@ use omma_client::attributes::string;
 use omma_client::proto::AttributeValue;
 use omma_common::file_attributes::{Attributes, FILE_DIGEST, from_json};
 use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
-use omma_decode::{Renderer, RenditionLimits};
+use omma_media::render::{Renderer, RenditionLimits};
 use parking_lot::ReentrantMutex;
 
 use super::file_stat::FileStat;

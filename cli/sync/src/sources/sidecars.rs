@@ -12,7 +12,7 @@ use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::{
     self, Attributes, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json,
 };
-use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
+use omma_media::metadata::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
 use serde_json::Value;
 
 use super::file_stat::FileStat;

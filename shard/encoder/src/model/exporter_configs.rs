@@ -1,9 +1,9 @@
 //! Parses the preprocessing configurations of open_clip, Jina and UForm, whose keys differ from Hugging Face's.
 
+use omma_media::prepare::{Filter, Preprocessing, Resize};
 use serde::Deserialize;
 
 use super::preprocessor_config::validate;
-use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
 /// open_clip's `preprocess_cfg.json`; jina's `preprocessor_config.json` has the same keys.
 #[derive(Deserialize)]

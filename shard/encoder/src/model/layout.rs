@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use omma_common::error::ApiError;
+use omma_media::prepare::Preprocessing;
 
 use super::exporter_configs;
 use super::preprocessor_config;
 use crate::error::{no_encoder, read_error};
-use crate::prepare::preprocess::Preprocessing;
 
 /// The possible paths of the image encoder, in order of preference. A graph with only the image encoder is preferred to
 /// a graph that also contains the text encoder.

@@ -4,10 +4,10 @@
 //! worse embeddings. Other keys, such as class names and tokenizer settings, are ignored. Images are always converted
 //! to RGB regardless of `do_convert_rgb`, because the models take three channels.
 
+use omma_media::prepare::{Filter, Preprocessing, Resize};
 use serde::Deserialize;
 
 use super::exporter_configs;
-use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
 #[derive(Deserialize)]
 struct ConfigFile {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use omma_cluster::embeddings::Embeddings;
 use omma_common::error::ApiError;
+use omma_media::prepare::Request;
 
 use super::budget::Budget;
 use super::fair_queue::FairQueue;
@@ -18,9 +19,9 @@ use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload, job_share};
 use crate::EncoderConfig;
+use crate::decoder::{Decoder, ModelInput};
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
-use crate::prepare::decoder::{Decoder, ModelInput, Request};
 
 /// State that the threads of a pipeline share.
 pub(super) struct PipelineState {

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector::{self, InvalidVector};
+use omma_media::prepare::Preprocessing;
 use parking_lot::Mutex;
 
 use super::decode::{PipelineState, spawn};
@@ -24,7 +25,6 @@ use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
 use super::{EncoderCounters, Infer, Pipeline, Workload, job_share};
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
-use crate::prepare::preprocess::Preprocessing;
 
 /// How long a GPU worker waits for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);

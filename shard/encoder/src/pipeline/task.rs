@@ -13,6 +13,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry::ParentSpan;
 use omma_common::vector::{InvalidVector, normalize};
+use omma_media::prepare::{CropMode, Options, STRETCHED_WEIGHT, View};
 use tokio::sync::oneshot;
 
 use super::EncodedImage;
@@ -21,9 +22,8 @@ use super::decode::PipelineState;
 use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
+use crate::decoder::ModelInput;
 use crate::error::deadline_exceeded;
-use crate::prepare::crop_mode::{CropMode, STRETCHED_WEIGHT, View};
-use crate::prepare::decoder::{ModelInput, Options};
 
 /// Specifies what to compute for an image.
 pub(crate) struct EncodeSpec {

@@ -4,13 +4,13 @@ use std::io::Cursor;
 use std::sync::mpsc;
 
 use image::{ImageFormat, RgbImage};
+use omma_media::prepare::{CropMode, Filter, Preprocessing, Resize};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::model_queue::{ModelSetup, Workers};
 use super::*;
 use crate::Device;
-use crate::prepare::preprocess::{Filter, Preprocessing, Resize};
 
 mod remote_encoders;
 mod several_models;
@@ -18,7 +18,7 @@ mod tenants;
 
 fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     EncodeSpec {
-        crop_modes: vec![crate::CropMode::ModelDefault; models],
+        crop_modes: vec![CropMode::ModelDefault; models],
         options: crate::Options {
             thumbnail,
             ..Default::default()

@@ -12,8 +12,8 @@ use icu_normalizer::DecomposingNormalizerBorrowed;
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 
+use super::colors::parse_color;
 use crate::model::projection::Projection;
-use crate::prepare::named_colors;
 use table::{Table, WordVector};
 
 /// The maximum length of a text, in bytes.
@@ -48,7 +48,7 @@ pub fn common_words(text: &str) -> Vec<String> {
     let is_common = |word: &String| {
         let word = std::slice::from_ref(word);
         let is_object = |_: &str| false;
-        named_colors::parse_color(word, is_object).is_some()
+        parse_color(word, is_object).is_some()
             || DICTIONARY
                 .as_ref()
                 .is_some_and(|dictionary| dictionary.longest_phrase(word).is_some())
@@ -87,7 +87,7 @@ impl BagOfWordsEmbedder {
             // A longer phrase takes precedence: "red panda" is an animal, not a color filter.
             let is_in_longer_phrase = |length: usize| phrase.is_some_and(|(phrase_length, _)| phrase_length > length);
             if let Some((names, length)) =
-                named_colors::parse_color(rest, is_object).filter(|(_, length)| !is_in_longer_phrase(*length))
+                parse_color(rest, is_object).filter(|(_, length)| !is_in_longer_phrase(*length))
             {
                 colors.push(names);
                 rest = &rest[length..];

@@ -6,12 +6,12 @@ use image::codecs::gif::GifDecoder;
 use image::codecs::png::PngDecoder;
 use image::codecs::webp::WebPDecoder;
 use image::{AnimationDecoder, Frames, ImageDecoder, Limits, RgbImage, RgbaImage};
+use omma_media::channel_range;
+use omma_media::format::Format;
 
 use super::background::flatten_alpha;
-use super::channel_range::channel_range;
 use super::decode::WORKING_MEMORY_BYTES;
 use super::decoders::{png, webp};
-use super::format::Format;
 
 /// A frame has visible content if the values of some color channel span at least this range. A fade-in reaches this
 /// contrast after about a third of its duration, when the embedding model can already recognize the image.

@@ -5,8 +5,7 @@
 use std::sync::Arc;
 
 use moxcms::{ColorProfile, DataColorSpace, Layout, Transform8BitExecutor, TransformOptions};
-
-use crate::hdr::{ToneMap, Transfer};
+use omma_media::hdr::{ToneMap, Transfer};
 
 /// The maximum size of an ICC profile. Even printer profiles are smaller.
 pub(super) const MAX_PROFILE_BYTES: usize = 4 << 20;

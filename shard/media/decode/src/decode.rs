@@ -11,25 +11,21 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use image::error::{ImageError, LimitErrorKind};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
+use omma_media::error::{DecodeError, Limit, unsupported};
+use omma_media::format::Format;
+use omma_media::metadata::FileMetadata;
 
 use super::animation;
 use super::background::flatten_alpha;
 use super::color::SrgbConversion;
 use super::decoders::{dng, gif, png, raw, tiff, webp};
-use super::error::{DecodeError, Limit, damaged, sanitize, unreadable, unsupported};
+use super::error::{damaged, sanitize, unreadable};
 use super::extent::Extent;
-use super::format::{Format, detect_format};
-use super::metadata::{self, FileMetadata};
+use super::inspect::detect_format;
+use super::metadata;
 
 /// The bytes that a decoder may need in addition to the pixels, for tables, row buffers and metadata.
 pub(super) const WORKING_MEMORY_BYTES: u64 = 64 << 20;
-
-/// An upper bound on the bytes per pixel that decoding a common image needs.
-///
-/// A progressive JPEG needs the most: four planes of 16-bit coefficients, the pixels, and a copy of them. Rare files
-/// exceed the bound. TIFFs with 32-bit floats, progressive CMYK JPEGs, and JPEGs that are narrower than a block need up
-/// to 19 bytes, and animations up to 35.
-pub const MAX_DECODE_BYTES_PER_PIXEL: u64 = 14;
 
 /// The reason that error messages give for a truncated file.
 pub(super) const TRUNCATED: &str = "it ends before its last pixels";

@@ -1,20 +1,21 @@
-//! Decodes an image file into upright RGB pixels, within limits on pixel count and memory.
+//! Decodes an image file into upright RGB pixels, within limits on pixel count and memory. Only
+//! `omma-media-worker` uses this crate. It may use `omma-media`, `omma-jpeg`, `omma-resize` and `omma-forensics`.
 //!
 //! [`DecodeRequest::run`] is the entry point. It works in four steps:
 //!
-//! 1. It detects the format from the first bytes (module `format`).
+//! 1. It detects the format from the first bytes (module `inspect`).
 //! 2. It checks the size that the file declares, reserves memory, and only then decodes the pixels (`decoders`).
 //! 3. It flattens transparency (`background`), picks one frame of an animation (`animation`), and prepares the
-//!    conversion to sRGB (`color`, `hdr`).
+//!    conversion to sRGB (`color`).
 //! 4. It reads the file metadata: Exif, XMP and IPTC (`metadata`).
 //!
-//! The input is untrusted and some decoders are written in C, so Omma's programs only decode inside a sandbox. Servers
-//! use the sandbox of `omma-encoder`, and clients use a [`Renderer`].
+//! The input is untrusted and some decoders are written in C, so Omma's programs only decode inside a sandbox.
 //!
 //! # Example
 //!
 //! ```
-//! use omma_decode::{DecodeError, DecodeRequest};
+//! use omma_decode::DecodeRequest;
+//! use omma_media::error::DecodeError;
 //!
 //! // A GIF with a single white pixel.
 //! let file = b"GIF89a\x01\0\x01\0\x80\0\0\xFF\xFF\xFF\0\0\0,\0\0\0\0\x01\0\x01\0\0\x02\x02D\x01\0;";
@@ -35,26 +36,18 @@
 
 mod animation;
 mod background;
-mod channel_range;
 mod color;
 mod decode;
 mod decoders;
 mod error;
 mod extent;
-mod format;
-mod hdr;
+mod inspect;
 mod metadata;
-mod rendition;
 mod warnings;
 
-pub use channel_range::channel_range;
 pub use color::SrgbConversion;
-pub use decode::{DecodeRequest, DecodedImage, MAX_DECODE_BYTES_PER_PIXEL, catch_panic};
+pub use decode::{DecodeRequest, DecodedImage, catch_panic};
 pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;
-pub use error::{DecodeError, Limit};
 pub use extent::Extent;
-pub use format::{SNIFFED_BYTES, SniffResult, sniff};
-pub use hdr::{ToneMap, Transfer};
-pub use metadata::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, parse_time, read_xmp_sidecar};
-pub use rendition::{MAX_PAGES, Renderer, Rendition, RenditionLimits};
+pub use inspect::page_count;

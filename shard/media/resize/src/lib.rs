@@ -1,18 +1,12 @@
-//! Resizes RGB images, and encodes and decodes JPEG.
+//! Resizes RGB images, and encodes them as JPEG. It uses no other crate of Omma.
 //!
 //! The underlying libraries consist of generic code, which takes minutes to compile in every crate that instantiates
 //! it. This crate wraps them in non-generic functions, so that they are compiled only once.
 //!
-//! | decoder | use it to |
-//! |---|---|
-//! | [`JpegReader`] | decode a whole image, and get an error if it is corrupt |
-//! | [`decode_jpeg_scaled`] | decode quickly at a fraction of the size |
-//! | [`decode_jpeg_lenient`] | recover as much as possible from a corrupt file |
-//!
 //! # Example
 //!
 //! ```
-//! use omma_resize::{Algorithm, CropBox, FilterType, JpegReader, Pixels, Resizer, encode_jpeg};
+//! use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, encode_jpeg};
 //!
 //! let rgb = vec![128; 64 * 48 * 3];
 //! let source = Pixels { width: 64, height: 48, bytes: &rgb };
@@ -23,29 +17,17 @@
 //! let resized = Resizer::new().resize(source, left_half, (16, 24), lanczos)?;
 //!
 //! let jpeg = encode_jpeg(Pixels { width: 16, height: 24, bytes: &resized }, 90)?;
-//! let reader = JpegReader::new(&jpeg).map_err(|error| format!("{error:?}"))?;
-//! assert_eq!(reader.size, (16, 24));
+//! assert!(jpeg.starts_with(b"\xFF\xD8"));
 //! # Ok::<(), String>(())
 //! ```
 
 #![forbid(unsafe_code)]
 
-mod lenient;
-mod partial;
-mod reader;
-
 use fast_image_resize::images::{Image, TypedImageRef};
 use fast_image_resize::pixels::U8x3;
 use fast_image_resize::{PixelType, ResizeOptions};
-use libjpeg_turbo_rs::{DecodeLimits, Decoder};
 
 pub use fast_image_resize::{FilterType, ResizeAlg as Algorithm};
-pub use lenient::{RecoveredJpeg, decode_jpeg_lenient};
-pub use partial::{DecodedPixels, decode_jpeg_scaled};
-pub use reader::{JpegError, JpegReader};
-
-/// The maximum number of scans in a progressive JPEG. Only files crafted for denial of service have more.
-const MAX_SCANS: usize = 100;
 
 /// A borrowed RGB image with 8 bits per channel.
 #[derive(Debug, Clone, Copy)]
@@ -129,13 +111,4 @@ pub fn encode_jpeg(pixels: Pixels<'_>, quality: u8) -> Result<Vec<u8>, String> {
         .encode(pixels.bytes, width, height, jpeg_encoder::ColorType::Rgb)
         .map_err(|error| error.to_string())?;
     Ok(jpeg)
-}
-
-/// Creates a libjpeg-turbo decoder that is limited to [`MAX_SCANS`]. Returns `None` if the header is invalid.
-fn turbo_decoder(jpeg: &[u8]) -> Option<Decoder<'_>> {
-    let limits = DecodeLimits {
-        max_scans: MAX_SCANS,
-        ..DecodeLimits::default()
-    };
-    Decoder::new_with_limits(jpeg, limits).ok()
 }

@@ -5,22 +5,23 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
 use crate::protocol::{ChildMessage, WORKER_ENV_VAR, receive, send};
-use crate::{Worker, isolation};
+use crate::{Protocol, Worker, isolation, registry};
 
 /// The child trusts its parent, so it accepts input files of any size.
 const MAX_FILE_BYTES: u64 = u64::MAX;
 
 /// If this process was started as a child for `W`, handles requests until the parent disconnects, and then exits.
-/// In any other process, returns immediately.
+/// In any other process, records that `W` is available, and returns.
 pub fn serve_if_child<W: Worker>() {
-    let is_child = std::env::var_os(WORKER_ENV_VAR).is_some_and(|name| name == W::NAME);
+    let is_child = std::env::var_os(WORKER_ENV_VAR).is_some_and(|name| name == W::Protocol::NAME);
     if !is_child {
+        registry::add(W::Protocol::NAME);
         return;
     }
 
     // Standard error is /dev/null, so there is no point in formatting panic messages.
     std::panic::set_hook(Box::new(ignore_panic));
-    isolation::prepare_process(W::NAME);
+    isolation::prepare_process(W::Protocol::NAME);
     // An error means that the connection to the parent is broken, so it cannot be reported.
     let _ = serve::<W>();
     isolation::exit_immediately();
@@ -50,7 +51,8 @@ fn serve<W: Worker>() -> io::Result<()> {
     let mut file = Vec::new();
     loop {
         // If a request is for the same file as the previous one, the parent does not send the file again.
-        let ((request, is_same_file), new_file) = receive::<(W::Request, bool)>(&mut &socket, MAX_FILE_BYTES)?;
+        let ((request, is_same_file), new_file) =
+            receive::<(<W::Protocol as Protocol>::Request, bool)>(&mut &socket, MAX_FILE_BYTES)?;
         if !is_same_file {
             file = new_file;
         }

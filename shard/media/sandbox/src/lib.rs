@@ -4,6 +4,9 @@
 //! Linux, and the system sandbox on macOS), and then handles one request at a time with a [`Worker`]. The parent limits
 //! the child's time and, on Linux, its memory. It replaces the child after any failure.
 //!
+//! The parent only names a [`Protocol`], so its crate need not depend on the worker's code. This crate uses no other
+//! crate of Omma.
+//!
 //! The input may exploit a bug and take over the child, so callers must validate every response.
 //!
 //! # Example
@@ -11,15 +14,21 @@
 //! ```
 //! use std::time::{Duration, Instant};
 //!
-//! use omma_sandbox::{Failure, Sandbox, Task, Worker};
+//! use omma_sandbox::{Failure, Protocol, Sandbox, Task, Worker};
 //!
 //! /// Counts the occurrences of a byte in a file.
-//! struct ByteCounter;
+//! struct CountBytes;
 //!
-//! impl Worker for ByteCounter {
+//! impl Protocol for CountBytes {
 //!     const NAME: &'static str = "byte-counter";
 //!     type Request = u8;
 //!     type Response = usize;
+//! }
+//!
+//! struct ByteCounter;
+//!
+//! impl Worker for ByteCounter {
+//!     type Protocol = CountBytes;
 //!
 //!     fn start() -> Self {
 //!         Self
@@ -34,7 +43,7 @@
 //! omma_sandbox::register!(ByteCounter);
 //!
 //! fn main() -> Result<(), Failure> {
-//!     let mut sandbox = Sandbox::<ByteCounter>::new();
+//!     let mut sandbox = Sandbox::<CountBytes>::new();
 //!     let (count, _payload) = sandbox.run(Task {
 //!         request: &b'a',
 //!         file: b"banana",
@@ -58,6 +67,7 @@ mod clock;
 mod isolation;
 mod parent;
 mod protocol;
+mod registry;
 #[cfg(test)]
 mod tests;
 
@@ -68,14 +78,20 @@ use serde::de::DeserializeOwned;
 pub use child::serve_if_child;
 pub use parent::{Failure, Sandbox, Task};
 
-/// The code that handles requests in a child process. Each implementation must be passed to [`register!`].
-pub trait Worker {
+/// The messages that a parent exchanges with one kind of child process.
+pub trait Protocol {
     /// The name of the child processes. It must be unique within the executable, and have at most 15 bytes.
     const NAME: &'static str;
     /// The parameters that the parent sends along with the input file.
     type Request: Serialize + DeserializeOwned;
     /// The result that the child returns along with a binary payload.
     type Response: Serialize + DeserializeOwned;
+}
+
+/// The code that handles requests in a child process. Each implementation must be passed to [`register!`].
+pub trait Worker {
+    /// The protocol that this worker serves.
+    type Protocol: Protocol;
 
     /// Creates the worker. This runs before the child is isolated, so it may still open files and load libraries.
     fn start() -> Self;
@@ -84,13 +100,18 @@ pub trait Worker {
     ///
     /// `reserve(bytes)` blocks until the parent allows the worker to use that much memory. Each call replaces the
     /// previous reservation.
-    fn run(&mut self, request: Self::Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>);
+    fn run(
+        &mut self,
+        request: <Self::Protocol as Protocol>::Request,
+        file: &[u8],
+        reserve: &mut dyn FnMut(u64),
+    ) -> (<Self::Protocol as Protocol>::Response, Vec<u8>);
 }
 
 /// Enables every executable that links a [`Worker`] to act as that worker's child process.
 ///
 /// The macro installs a constructor that takes over before `main`. A child therefore never reads the program's flags or
-/// keys, and no binary, test or benchmark needs any setup to use the sandbox.
+/// keys. An executable only has to link the crate that calls this macro.
 #[macro_export]
 macro_rules! register {
     ($worker:ty) => {

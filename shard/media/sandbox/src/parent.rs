@@ -11,9 +11,9 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::Worker;
 use crate::clock::cpu_time;
 use crate::protocol::{ChildMessage, WORKER_ENV_VAR, receive, send};
+use crate::{Protocol, registry};
 
 /// The only environment variables that a child inherits. They specify where shared libraries are.
 const INHERITED_ENV_VARS: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LIBHEIF_PLUGIN_PATH"];
@@ -56,7 +56,7 @@ pub enum Failure {
     Cancelled,
 }
 
-/// A request to a [`Worker`], with its resource limits.
+/// A request to a [`Worker`](crate::Worker), with its resource limits.
 pub struct Task<'a, Request> {
     /// The parameters for the worker.
     pub request: &'a Request,
@@ -76,27 +76,27 @@ pub struct Task<'a, Request> {
     pub reserve: &'a mut dyn FnMut(u64) -> Option<u64>,
 }
 
-/// Runs tasks for the worker `W` in a child process, one at a time.
+/// Runs tasks of the protocol `P` in a child process, one at a time.
 ///
 /// The child is started on first use and reused until a task fails. It inherits the scheduling priority of the thread
 /// that starts it, and Linux kills it when that thread exits. A sandbox is therefore not `Send`.
-pub struct Sandbox<W> {
+pub struct Sandbox<P> {
     child: Option<ChildProcess>,
-    worker: PhantomData<*const W>,
+    protocol: PhantomData<*const P>,
 }
 
-impl<W: Worker> Default for Sandbox<W> {
+impl<P: Protocol> Default for Sandbox<P> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<W: Worker> Sandbox<W> {
+impl<P: Protocol> Sandbox<P> {
     /// Creates a sandbox without starting a child process.
     pub const fn new() -> Self {
         Self {
             child: None,
-            worker: PhantomData,
+            protocol: PhantomData,
         }
     }
 
@@ -106,7 +106,7 @@ impl<W: Worker> Sandbox<W> {
     /// # Errors
     /// Fails if the child process cannot be started.
     pub fn check_isolation() -> io::Result<Option<String>> {
-        let mut child = ChildProcess::start(W::NAME)?;
+        let mut child = ChildProcess::start(P::NAME)?;
         Ok(child.isolation_error.take())
     }
 
@@ -115,17 +115,17 @@ impl<W: Worker> Sandbox<W> {
     ///
     /// # Errors
     /// Fails if the child cannot be started, dies, or exceeds one of the task's limits. See [`Failure`].
-    pub fn run(&mut self, mut task: Task<'_, W::Request>) -> Result<(W::Response, Vec<u8>), Failure> {
+    pub fn run(&mut self, mut task: Task<'_, P::Request>) -> Result<(P::Response, Vec<u8>), Failure> {
         // A child that died while idle is replaced, rather than making this task fail.
         let mut child = match self.child.take().and_then(ChildProcess::into_alive) {
             Some(child) => child,
             None => {
                 task.is_same_file = false;
-                ChildProcess::start(W::NAME).map_err(Failure::NotStarted)?
+                ChildProcess::start(P::NAME).map_err(Failure::NotStarted)?
             }
         };
 
-        match child.run_task::<W>(task) {
+        match child.run_task::<P>(task) {
             Ok(output) => {
                 self.child = Some(child);
                 Ok(output)
@@ -173,6 +173,8 @@ struct ChildProcess {
 impl ChildProcess {
     /// Starts a child for the worker with the given name, and waits until it is ready.
     fn start(worker_name: &str) -> io::Result<Self> {
+        registry::require(worker_name)?;
+
         let (socket, child_socket) = UnixStream::pair()?;
         socket.set_read_timeout(Some(POLL_INTERVAL))?;
         socket.set_write_timeout(Some(POLL_INTERVAL))?;
@@ -212,7 +214,7 @@ impl ChildProcess {
 
     /// Sends a task, serves the child's memory reservations, and returns its response and payload.
     /// If the task exceeds a time limit or is canceled, the error wraps a [`Failure`].
-    fn run_task<W: Worker>(&mut self, task: Task<'_, W::Request>) -> io::Result<(W::Response, Vec<u8>)> {
+    fn run_task<P: Protocol>(&mut self, task: Task<'_, P::Request>) -> io::Result<(P::Response, Vec<u8>)> {
         // Leave room for the previous file, the new file, and two copies of the new file.
         let file_bytes = task.file.len() as u64;
         let file_memory = self.cached_file_bytes + 3 * file_bytes;

@@ -39,10 +39,14 @@ struct TestWorker;
 
 register!(TestWorker);
 
-impl Worker for TestWorker {
+impl Protocol for TestWorker {
     const NAME: &'static str = "omma-test";
     type Request = Action;
     type Response = Vec<String>;
+}
+
+impl Worker for TestWorker {
+    type Protocol = Self;
 
     fn start() -> Self {
         Self
@@ -202,4 +206,18 @@ fn child_that_sleeps_forever_is_reported_as_stalled_and_replaced() {
     assert!(matches!(result, Err(Failure::Stalled)));
 
     assert_eq!(echo(&mut sandbox, b"next"), b"next");
+}
+
+#[test]
+fn no_child_is_started_for_a_worker_that_is_not_linked() {
+    struct Unregistered;
+
+    impl Protocol for Unregistered {
+        const NAME: &'static str = "omma-missing";
+        type Request = ();
+        type Response = ();
+    }
+
+    let error = Sandbox::<Unregistered>::check_isolation().unwrap_err();
+    assert!(error.to_string().contains("lacks the worker omma-missing"), "{error}");
 }

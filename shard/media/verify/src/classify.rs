@@ -5,13 +5,14 @@
 //! onto the other. *Feature alignment* fits a transform to matched SIFT keypoints, and so also handles crops. Its
 //! *inliers* are the matches that agree with the transform. An overlap is *featureless* if it has almost no texture.
 
+use omma_media::compare::{Difference, Kind, Verification};
+
 use crate::affine::Affine;
 use crate::align::TransformEstimate;
 use crate::framing::compare_framing;
 use crate::pixels::{self, Overlap, PixelComparison};
 use crate::plane::Plane;
 use crate::thumbnail::Thumbnail;
-use crate::verification::{Difference, Kind, Verification};
 
 /// The number of inliers that justifies a pixel comparison. Unrelated images rarely have this many.
 const MIN_INLIERS: usize = 4;

@@ -3,9 +3,10 @@
 //! The part of an image that lies outside the other image is called its *margin*. Distances are in pixels of the
 //! lower-resolution image. A *caption bar* is a strip of plain background with text that was added to an image.
 
+use omma_media::compare::Kind;
+
 use crate::affine::{Affine, Point, corners, distance};
 use crate::thumbnail::Thumbnail;
-use crate::verification::Kind;
 
 /// The margin width that rounding and alignment error can cause.
 const EDGE_TOLERANCE: f32 = 1.2;

@@ -18,7 +18,8 @@
 //! # Example
 //!
 //! ```
-//! use omma_verify::{Difference, Kind, Thumbnail, compare};
+//! use omma_media::compare::{Difference, Kind};
+//! use omma_verify::{Thumbnail, compare};
 //!
 //! /// Renders an asymmetric gray pattern of 128 x 96 pixels.
 //! fn render(mirrored: bool) -> Option<Thumbnail> {
@@ -59,11 +60,12 @@ mod statistics;
 #[cfg(test)]
 mod tests;
 mod thumbnail;
-mod verification;
 
 pub use locate::locate;
+use omma_media::compare::{Kind, Verification};
 pub use thumbnail::Thumbnail;
-pub use verification::{Difference, Kind, Verification};
+
+use crate::affine::Affine;
 
 /// Determines how two images are related. Returns `None` if they are unrelated.
 ///
@@ -74,7 +76,7 @@ pub fn compare(first: &Thumbnail, second: &Thumbnail) -> Option<Verification> {
     if first.cmp_pixels(second).is_le() {
         compare_ordered(first, second)
     } else {
-        compare_ordered(second, first).map(Verification::swapped)
+        compare_ordered(second, first).map(swapped)
     }
 }
 
@@ -96,4 +98,19 @@ fn compare_ordered(first: &Thumbnail, second: &Thumbnail) -> Option<Verification
     align::align_by_features(first, second)
         .and_then(|estimate| classify::with_feature_alignment(first, second, estimate))
         .or(fallback)
+}
+
+/// Returns the result for the same two images in the opposite order.
+fn swapped(verification: Verification) -> Verification {
+    let kind = match verification.kind {
+        Kind::FirstIsPart => Kind::SecondIsPart,
+        Kind::SecondIsPart => Kind::FirstIsPart,
+        kind => kind,
+    };
+    Verification {
+        kind,
+        is_edited: [verification.is_edited[1], verification.is_edited[0]],
+        transform: Affine(verification.transform).inverse().0,
+        ..verification
+    }
 }

@@ -6,7 +6,9 @@ mod edge_cases;
 mod locate;
 mod non_duplicates;
 
-use crate::{Kind, Verification, compare};
+use omma_media::compare::{Kind, Verification};
+
+use crate::{compare, swapped};
 use canvas::Canvas;
 
 /// Compares two images, and asserts that comparing them in the opposite order gives an equivalent result.
@@ -14,7 +16,7 @@ fn verify(first: &Canvas, second: &Canvas) -> Option<Verification> {
     let first = first.to_thumbnail();
     let second = second.to_thumbnail();
     let forward = compare(&first, &second);
-    let backward = compare(&second, &first).map(Verification::swapped);
+    let backward = compare(&second, &first).map(swapped);
 
     let summary = |result: &Verification| (result.kind, result.differences.clone(), result.similarity);
     assert_eq!(forward.as_ref().map(summary), backward.as_ref().map(summary));

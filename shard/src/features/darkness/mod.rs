@@ -1,6 +1,6 @@
 //! Measures how dark an image is: 1 minus the 99th percentile of its brightness.
 
-use omma_encoder::RgbImage;
+use omma_media::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 

@@ -23,7 +23,8 @@ use omma_common::filter::{all_of, begins_with, exists, not};
 use omma_common::ids::{FieldId, are_frames_of_one_video, namespace_prefix, video_of};
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use omma_common::vector::to_bytes;
-use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonFailed, ComparisonResult};
+use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonResult};
+use omma_media::compare::ComparisonFailed;
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, Filter, SkipReason};
 use omma_proto_internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 

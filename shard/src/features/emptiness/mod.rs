@@ -1,7 +1,7 @@
 //! Measures how empty an image is: the fraction of its area in which the color is nearly uniform. Unlike histogram
 //! entropy, this detects an unevenly lit wall, and is robust against noise.
 
-use omma_encoder::RgbImage;
+use omma_media::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 

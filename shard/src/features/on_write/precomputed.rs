@@ -8,8 +8,8 @@ use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::models::is_uncropped_space;
-use omma_encoder::is_single_color;
 use omma_index::dot;
+use omma_media::single_color::is_single_color;
 use omma_proto_internal::v1::ImageParts;
 use tokio::sync::OwnedMutexGuard;
 

@@ -1,6 +1,6 @@
 //! Measures overexposure: the fraction of pixels in which at least one channel is clipped.
 
-use omma_encoder::RgbImage;
+use omma_media::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 

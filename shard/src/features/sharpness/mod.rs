@@ -4,7 +4,7 @@
 //! estimation with a new no-reference perceptual blur metric", Proc. SPIE 6492, 2007. Unlike the variance of the
 //! Laplacian, it is a ratio of differences, so it does not depend on brightness or contrast.
 
-use omma_encoder::RgbImage;
+use omma_media::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 

@@ -7,7 +7,7 @@ use omma_client::attributes::{float, integer, string};
 use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::{Attributes, WARNINGS, from_json};
 use omma_common::frames::{DURATION, END_SECOND, PAGE, SUBTITLES};
-use omma_decode::FileMetadata;
+use omma_media::metadata::FileMetadata;
 
 use super::decoder::{DecodeError, Decoder, Frame};
 use super::frame_mac::FrameMacKey;

@@ -1,7 +1,7 @@
 //! Reads the uncompressed frames that ffmpeg writes in PPM format: a header with the dimensions, then RGB pixels.
 
 use bytes::Bytes;
-use omma_decode::{ToneMap, Transfer};
+use omma_media::hdr::{ToneMap, Transfer};
 use omma_resize::{Pixels, encode_jpeg};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 

@@ -1,6 +1,6 @@
 //! Parses ffmpeg's log for frame times, the dynamic range, and errors.
 
-use omma_decode::Transfer;
+use omma_media::hdr::Transfer;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::ChildStderr;
 use tokio::sync::mpsc;

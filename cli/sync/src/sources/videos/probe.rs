@@ -5,7 +5,7 @@ use std::path::Path;
 use omma_client::proto::attribute_value::Kind;
 use omma_common::file_attributes::{Attributes, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
 use omma_common::frames::DURATION;
-use omma_decode::{FileMetadata, location_metadata, parse_time, read_xmp_sidecar};
+use omma_media::metadata::{FileMetadata, location_metadata, parse_time, read_xmp_sidecar};
 use serde_json::{Value, json};
 
 use super::{FRAME_TIMEOUT, Ffmpeg, file_command, run};

@@ -1,10 +1,11 @@
 //! Code that the vector formats PDF and SVG share: choosing the size to render at, and storing extracted text.
 
 use image::RgbImage;
+use omma_media::error::DecodeError;
+use omma_media::format::Format;
 
 use crate::decode::{DecodeRequest, DecoderOutput, area};
-use crate::error::{DecodeError, damaged};
-use crate::format::Format;
+use crate::error::damaged;
 
 /// The default length of the canvas's shorter side, in pixels. A request for fewer pixels is also rendered at this
 /// size, so that a page has the same pixels, and thus the same embedding, for all such requests.

@@ -7,11 +7,12 @@ use std::borrow::Cow;
 use image::{DynamicImage, RgbImage, RgbaImage};
 pub use libheif::load as load_libheif;
 use libheif::{Error, PrimaryImage};
+use omma_media::error::DecodeError;
+use omma_media::format::Format;
 
 use crate::color::SrgbConversion;
 use crate::decode::{DecodeRequest, DecoderOutput, TRUNCATED, area, flatten_to_rgb};
-use crate::error::{DecodeError, damaged, unreadable};
-use crate::format::Format;
+use crate::error::{damaged, unreadable};
 
 /// The memory per pixel for libheif, its codecs, and our copy of the pixels. 8-bit 4:2:0 images need about half of it.
 const BYTES_PER_PIXEL: u64 = 14;

@@ -2,12 +2,13 @@
 
 use image::{DynamicImage, ImageBuffer};
 use jxl_oxide::{AuxBoxData, EnumColourEncoding, JxlImage, PixelFormat, RenderingIntent};
+use omma_media::error::{DecodeError, unsupported};
+use omma_media::format::Format;
+use omma_media::metadata::parse_xmp;
 
 use crate::color::{SrgbConversion, cmyk_to_srgb};
 use crate::decode::{DecodeRequest, DecoderOutput, TRUNCATED, area, flatten_to_rgb};
-use crate::error::{DecodeError, damaged, unreadable, unsupported};
-use crate::format::Format;
-use crate::metadata::parse_xmp;
+use crate::error::{damaged, unreadable};
 
 /// The memory per pixel. The decoder keeps several planes of floats.
 const BYTES_PER_PIXEL: u64 = 40;

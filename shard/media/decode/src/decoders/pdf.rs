@@ -15,6 +15,8 @@ use std::collections::{BTreeSet, HashSet};
 use hayro::hayro_syntax::page::Page;
 use hayro::hayro_syntax::{DecryptionError, LoadPdfError, Pdf};
 use hayro::kurbo::Rect;
+use omma_media::error::DecodeError;
+use omma_media::format::{Format, find_pdf_header};
 
 use self::annotations::{Annotation, visible_annotations};
 use self::collect::{PageGlyphs, collect_glyphs};
@@ -23,8 +25,7 @@ use self::omissions::{Omission, find_omissions};
 use super::coverage::Coverage;
 use super::drawing::{document_output, estimate_parser_memory};
 use crate::decode::{DecodeRequest, DecoderOutput};
-use crate::error::{DecodeError, damaged};
-use crate::format::{Format, find_pdf_header};
+use crate::error::damaged;
 use crate::metadata;
 
 fn open(file: &[u8]) -> Result<Pdf, DecodeError> {

@@ -6,10 +6,9 @@
 //! Most raw formats are based on TIFF, in which a *directory* is a table of tags that describes one embedded image.
 
 use image::metadata::Orientation;
+use omma_media::jpeg_header;
 
-use super::jpeg;
 use super::tiff_directory::{COMPRESSION, Directory, PHOTOMETRIC, Tiff};
-use crate::format::has_raw_signature;
 
 /// The photometric interpretation of sensor data with one color per pixel.
 pub(super) const COLOR_FILTER_ARRAY: u32 = 32803;
@@ -29,12 +28,13 @@ const MAX_JPEG_CANDIDATES: usize = 64;
 /// The maximum number of bytes that are searched for a header.
 const MAX_HEADER_BYTES: usize = 1 << 18;
 
-pub(crate) fn is_raw(file: &[u8]) -> bool {
+/// Whether `file` is a camera raw file that has the structure of a TIFF.
+pub(crate) fn is_raw_tiff(file: &[u8]) -> bool {
     let Some(tiff) = Tiff::new(file) else {
-        return has_raw_signature(file);
+        return false;
     };
     let is_canon_cr2 = file.get(8..10) == Some(b"CR");
-    has_raw_signature(file) || is_canon_cr2 || tiff.directories().iter().any(has_sensor_data)
+    is_canon_cr2 || tiff.directories().iter().any(has_sensor_data)
 }
 
 fn has_sensor_data(directory: &Directory<'_>) -> bool {
@@ -96,7 +96,7 @@ fn scan_for_jpegs(file: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn largest_jpeg<'a>(jpegs: impl Iterator<Item = &'a [u8]>, min_side: u32, max_pixels: u64) -> Option<&'a [u8]> {
     let candidates = jpegs.filter_map(|bytes| {
-        let (width, height) = jpeg::size(&bytes[..bytes.len().min(MAX_HEADER_BYTES)])?;
+        let (width, height) = jpeg_header::size(&bytes[..bytes.len().min(MAX_HEADER_BYTES)])?;
         let area = u64::from(width) * u64::from(height);
         (width.min(height) >= min_side && area <= max_pixels).then_some((area, bytes))
     });
@@ -133,6 +133,10 @@ mod tests {
             .write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut bytes))
             .unwrap();
         bytes
+    }
+
+    fn is_raw(file: &[u8]) -> bool {
+        crate::inspect::detect_format(file) == Ok(omma_media::format::Format::Raw)
     }
 
     #[test]

@@ -13,7 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use hayro::kurbo::Rect;
 use image::{DynamicImage, RgbaImage};
-use memchr::memmem;
+use omma_media::error::DecodeError;
+use omma_media::format::Format;
 use resvg::tiny_skia::{PathSegment, Pixmap, Transform};
 use resvg::usvg::{
     Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, ImageKind, Node, Options, Resolvers, Text,
@@ -25,17 +26,13 @@ use super::coverage::Coverage;
 use super::drawing::{document_output, estimate_parser_memory};
 use super::library_log;
 use crate::decode::{DecodeRequest, DecoderOutput, flatten_to_rgb};
-use crate::error::{DecodeError, damaged, sanitize};
-use crate::format::Format;
+use crate::error::{damaged, sanitize};
 use crate::metadata;
 
-/// The root element must begin within this many bytes.
-const PROLOGUE_BYTES: usize = 4096;
 /// The maximum nesting depth of elements. Deeper nesting could overflow the stack.
 const MAX_DEPTH: u32 = 256;
 /// The maximum distance between the starts of adjacent letters in a word, in ems.
 const MAX_LETTER_ADVANCE: f32 = 1.2;
-const UTF8_BOM: &[u8] = b"\xEF\xBB\xBF";
 
 const EXTERNAL_RESOURCE: &str = "some content is not rendered, because external files and URLs are never opened: \
                                  embed them in the SVG";
@@ -45,16 +42,6 @@ const INVALID_ELEMENT: &str = "a shape or an effect is not rendered in full, bec
 const NOT_UTF8: &str = "some characters may be wrong, because the file is not UTF-8 and was read as Latin-1";
 
 type Warnings = BTreeSet<String>;
-
-/// Whether a file is XML with an SVG in it.
-pub(crate) fn is_svg(file: &[u8]) -> bool {
-    let start = &file[..file.len().min(PROLOGUE_BYTES)];
-    let start = start.strip_prefix(UTF8_BOM).unwrap_or(start);
-    let is_xml = ["<svg", "<?xml", "<!--", "<!DOCTYPE svg"]
-        .iter()
-        .any(|prefix| start.trim_ascii_start().starts_with(prefix.as_bytes()));
-    is_xml && memmem::find(start, b"<svg").is_some()
-}
 
 /// Resolves every font to one bundled font. The sandbox cannot read system fonts, and an SVG must render identically on
 /// all nodes.

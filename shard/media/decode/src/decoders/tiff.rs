@@ -9,6 +9,7 @@
 use std::borrow::Cow;
 use std::io::Cursor;
 
+use omma_media::error::{DecodeError, unsupported};
 use tiff::decoder::{ChunkType, Decoder};
 use tiff::tags::{CompressionMethod, Tag};
 
@@ -17,7 +18,7 @@ use super::tiff_directory::{
     COMPRESSION, JPEG_COMPRESSION, OLD_JPEG_COMPRESSION, STRIP_BYTE_COUNTS, STRIP_OFFSETS, Tiff,
 };
 use crate::decode::{MAX_SIDE, TRUNCATED};
-use crate::error::{DecodeError, damaged, unsupported};
+use crate::error::damaged;
 
 mod fallback;
 mod pages;

@@ -8,12 +8,11 @@
 mod exif;
 #[cfg(test)]
 mod tests;
-pub(super) mod xmp;
 
-use super::FileMetadata;
-use super::named_digests::{self, MetadataDigests, OTHER_DIGEST};
+use omma_media::format::Format;
+use omma_media::metadata::{FileMetadata, MetadataDigests, OTHER_DIGEST, add_xmp_packet, digests_metadata};
+
 use crate::decoders::png;
-use crate::format::Format;
 
 const EXIF_PREFIX: &[u8] = b"Exif\0\0";
 const JPEG_XMP_PREFIX: &[u8] = b"http://ns.adobe.com/xap/1.0/\0";
@@ -56,7 +55,7 @@ struct FileDigests {
     other: MetadataDigests,
 }
 
-/// Returns a map whose only key, [`super::DIGESTS_ATTRIBUTE`], lists the digests of the file's metadata. The map is
+/// Returns a map whose only key, `DIGESTS_ATTRIBUTE`, lists the digests of the file's metadata. The map is
 /// empty if the file has no metadata.
 pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
     let mut digests = FileDigests::default();
@@ -69,7 +68,7 @@ pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
         // Other formats are not parsed here. Hash the whole file, so that only an identical file has the same digest.
         _ => digests.other.add(OTHER_DIGEST, file),
     }
-    named_digests::to_metadata([digests.exif, digests.xmp, digests.other])
+    digests_metadata([digests.exif, digests.xmp, digests.other])
 }
 
 impl FileDigests {
@@ -89,7 +88,7 @@ impl FileDigests {
                 content.strip_prefix(JPEG_XMP_PREFIX),
             ) {
                 (APP1, Some(block), _) => self.add_exif(block),
-                (APP1, _, Some(packet)) => xmp::add_packet(&mut self.xmp, packet),
+                (APP1, _, Some(packet)) => add_xmp_packet(&mut self.xmp, packet),
                 (APP13, ..) => self.other.add("IPTC", content),
                 (COMMENT, ..) => self.other.add("comment", content),
                 _ => self.other.add(OTHER_DIGEST, content),
@@ -112,7 +111,7 @@ impl FileDigests {
             if kind == b"eXIf" {
                 self.add_exif(content);
             } else if let Some(packet) = content.strip_prefix(PNG_XMP_PREFIX) {
-                xmp::add_packet(&mut self.xmp, packet);
+                add_xmp_packet(&mut self.xmp, packet);
             } else if is_text {
                 let keyword = content.split(|byte| *byte == 0).next().unwrap_or_default();
                 self.other.add(&String::from_utf8_lossy(keyword), content);
@@ -129,7 +128,7 @@ impl FileDigests {
         while let Some((kind, content)) = next_riff_chunk(&mut rest) {
             match kind {
                 b"EXIF" => self.add_exif(content.strip_prefix(EXIF_PREFIX).unwrap_or(content)),
-                b"XMP " => xmp::add_packet(&mut self.xmp, content),
+                b"XMP " => add_xmp_packet(&mut self.xmp, content),
                 _ if WEBP_ENCODING_CHUNKS.contains(&kind) => {}
                 _ => self.other.add_field(OTHER_DIGEST, kind, content),
             }

@@ -7,13 +7,14 @@ use image::RgbImage;
 use image::metadata::Orientation;
 use memchr::memmem;
 use omma_forensics::{is_page_of_text, mean_color};
+use omma_media::format::Format;
+use omma_media::metadata::{FileMetadata, from_entries};
 use omma_resize::Pixels;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{FileMetadata, digests, from_entries};
+use super::digests;
 use crate::decode::DecoderOutput;
 use crate::decoders::jpeg::{self, Markers};
-use crate::format::Format;
 
 /// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they
 /// differ.

@@ -1,6 +1,8 @@
 //! Parses the IPTC record that press agencies, archives and Picasa write (IPTC IIM 4.2).
 
-use super::{FileMetadata, decode_text, description_metadata, parse_time, time_metadata};
+use omma_media::metadata::{FileMetadata, description_metadata, parse_time, time_metadata};
+
+use super::decode_text;
 
 /// The byte that starts each data set, which is IPTC's term for one tagged value.
 pub(super) const TAG_MARKER: u8 = 0x1C;

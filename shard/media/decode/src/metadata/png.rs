@@ -5,6 +5,8 @@
 
 use std::io::Read;
 
+use omma_media::metadata::parse_time;
+
 use super::iptc;
 use crate::decoders::png::chunks;
 
@@ -45,7 +47,7 @@ pub(super) fn extract_blocks(png: &[u8]) -> Vec<u8> {
 pub(super) fn creation_time(png: &[u8]) -> Option<serde_json::Value> {
     let (kind, data) = chunks(png).find(|(_, data)| data.starts_with(b"Creation Time\0"))?;
     let text = read_text_chunk(kind, data)?;
-    super::parse_time(str::from_utf8(&text).ok()?)
+    parse_time(str::from_utf8(&text).ok()?)
 }
 
 /// Returns the value of a text chunk, after decompressing it and decoding a hex dump.

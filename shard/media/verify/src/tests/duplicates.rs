@@ -1,9 +1,10 @@
 //! Edited copies are recognized, and their differences are reported.
 
+use omma_media::compare::Difference::{self, Brightness, Grayscale, Mirrored, Overlay, Rotated, Sharpness};
+use omma_media::compare::Kind;
+
 use super::canvas::{BLACK, Canvas, WHITE};
 use super::{verified_kind, verify};
-use crate::Difference::{self, Brightness, Grayscale, Mirrored, Overlay, Rotated, Sharpness};
-use crate::Kind;
 use crate::affine::Affine;
 
 /// Asserts that `copy` is the same image as `original` with exactly the given differences. Also asserts that the

@@ -1,8 +1,10 @@
 //! Tests with extreme image sizes and with featureless images.
 
+use omma_media::compare::Kind;
+
 use super::canvas::{BLACK, Canvas, WHITE};
 use super::verified_kind;
-use crate::{Kind, Thumbnail, compare};
+use crate::{Thumbnail, compare};
 
 #[test]
 fn from_rgb_rejects_empty_images_and_wrong_buffer_lengths() {

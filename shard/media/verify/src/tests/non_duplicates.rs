@@ -1,9 +1,10 @@
 //! Images that look very similar, but are not copies of each other, are not reported as copies.
 
+use omma_media::compare::{Difference, Kind};
+
 use super::canvas::{BLACK, Canvas, Color, WHITE};
 use super::{verified_kind, verify};
 use crate::affine::distance;
-use crate::{Difference, Kind};
 
 #[track_caller]
 fn assert_similar_shot(first: &Canvas, second: &Canvas, difference: Difference) {

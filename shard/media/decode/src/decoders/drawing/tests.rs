@@ -1,5 +1,6 @@
+use omma_media::error::DecodeError;
+
 use crate::decode::{DecodeRequest, DecodedImage};
-use crate::error::DecodeError;
 
 fn decode(file: &[u8], page: u32) -> Result<DecodedImage, DecodeError> {
     DecodeRequest {

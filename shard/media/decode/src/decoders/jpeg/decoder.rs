@@ -1,11 +1,11 @@
-//! Adapts the JPEG decoder of `omma_resize` to the trait `ImageDecoder`, and adds color-managed CMYK.
+//! Adapts the JPEG decoder of `omma_jpeg` to the trait `ImageDecoder`, and adds color-managed CMYK.
 
 use std::sync::Arc;
 
 use image::error::{DecodingError, ImageError};
 use image::{ColorType, ImageDecoder, ImageFormat, ImageResult};
 use moxcms::Transform8BitExecutor;
-use omma_resize::{JpegError, JpegReader};
+use omma_jpeg::{JpegError, JpegReader};
 
 use crate::color;
 use crate::error::unsupported_feature;

@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use super::marker::{EOI, RST0, RST7, SOI, SOS, TEM};
+use omma_media::jpeg_header::marker::{EOI, RST0, RST7, SOI, SOS, TEM};
 
 /// The maximum number of color components in a frame.
 const MAX_COMPONENTS: usize = 4;

@@ -1,7 +1,6 @@
 //! Estimates the quality setting of a JPEG from its quantization table.
 
-/// The quantization steps of the ten lowest frequencies of the luma, in zigzag order.
-pub(super) type LumaSteps = [u16; 10];
+use omma_media::jpeg_header::LumaSteps;
 
 /// The steps at quality 50 (ITU-T T.81, table K.1).
 const STANDARD_STEPS: LumaSteps = [16, 11, 12, 14, 12, 10, 16, 14, 13, 14];

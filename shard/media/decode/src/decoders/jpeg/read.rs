@@ -8,15 +8,16 @@
 //! A damaged file that can still be decoded gets the label `damage` in the `traits` list of its metadata.
 
 use image::{ImageDecoder, RgbImage};
-use omma_resize::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
+use omma_jpeg::{DecodedPixels, decode_jpeg_lenient, decode_jpeg_scaled};
+use omma_media::MAX_DECODE_BYTES_PER_PIXEL;
+use omma_media::error::DecodeError;
+use omma_media::format::Format;
 
 use super::{JpegDecoder, Markers, restarts};
 use crate::decode::{
-    DecodeMode, DecodeRequest, DecoderOutput, MAX_DECODE_BYTES_PER_PIXEL, Reduction, TRUNCATED, area, catch_panic,
-    map_image_error,
+    DecodeMode, DecodeRequest, DecoderOutput, Reduction, TRUNCATED, area, catch_panic, map_image_error,
 };
-use crate::error::{DecodeError, damaged};
-use crate::format::Format;
+use crate::error::damaged;
 
 /// The memory per output pixel of a scaled decoding: three planes, three more for upsampled chroma, the RGB pixels, and
 /// a rotated copy.

@@ -1,8 +1,10 @@
 //! Repairs the markers in the scan data of a damaged JPEG, so that the decoder can resume at the next restart marker
 //! (ITU-T T.81, sections B.2.1 and F.1.2.3).
 
-use super::marker::{EOI, RST0};
-use super::{Header, Markers};
+use omma_media::jpeg_header::Header;
+use omma_media::jpeg_header::marker::{EOI, RST0};
+
+use super::Markers;
 
 /// The maximum number of consecutive restart markers that are assumed to be lost. Restart markers are numbered
 /// cyclically from 0 to 7. A marker whose number implies a larger gap is treated as corrupt data, and removed.

@@ -2,8 +2,7 @@
 //! (ITU-T T.81, sections B.1 and B.2).
 
 use image::metadata::Orientation;
-
-use super::marker::{APP0, APP1, APP14, APP15, COM, DHT, DQT, DRI, EOI, RST0, RST7, SOF0, SOF2, SOS};
+use omma_media::jpeg_header::marker::{APP0, APP1, APP14, APP15, COM, DHT, DQT, DRI, EOI, RST0, RST7, SOF0, SOF2, SOS};
 
 const EXIF_PREFIX: &[u8] = b"Exif\0\0";
 /// The content length of a JFIF segment without a thumbnail.

@@ -8,8 +8,9 @@ use hayro::kurbo::Rect;
 use hayro::vello_cpu::color::palette::css::WHITE;
 use hayro::{PixmapSettings, RenderCache, RenderSettings};
 use image::{Rgb, RgbImage};
+use omma_media::error::DecodeError;
 
-use crate::error::{DecodeError, damaged};
+use crate::error::damaged;
 
 /// Renders `page` on a white canvas of the given size in pixels, and returns it with hayro's warnings.
 pub(super) fn render_page<'a>(

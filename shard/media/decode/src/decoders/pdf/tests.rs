@@ -1,9 +1,9 @@
+use omma_media::error::DecodeError;
 use omma_test_support::documents::{pdf_from_objects, pdf_stream};
 
 use super::omissions::Omission;
 use crate::decode::{DecodeRequest, DecodedImage};
 use crate::decoders::drawing::MAX_TEXT_BYTES;
-use crate::error::DecodeError;
 
 const HELVETICA: &str = "/Subtype /Type1 /BaseFont /Helvetica";
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use omma_media::error::DecodeError;
 use quick_xml::escape::escape;
 use resvg::usvg::roxmltree::{Document, NS_XML_URI, Node, ParsingOptions};
 use simplecss::DeclarationTokenizer;
@@ -11,7 +12,7 @@ use super::css::{self, Rule};
 use super::label::Label;
 use super::style::Style;
 use super::{EXTERNAL_RESOURCE, MAX_DEPTH, Warnings, unsupported_value};
-use crate::error::{DecodeError, damaged, sanitize};
+use crate::error::{damaged, sanitize};
 
 const SVG_NAMESPACE: &str = "http://www.w3.org/2000/svg";
 const XLINK_NAMESPACE: &str = "http://www.w3.org/1999/xlink";

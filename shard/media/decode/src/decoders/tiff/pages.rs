@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use crate::rendition::MAX_PAGES;
+use omma_media::MAX_PAGES;
 
 const BIGTIFF_VERSION: u8 = 43;
 const NEW_SUBFILE_TYPE: u64 = 254;

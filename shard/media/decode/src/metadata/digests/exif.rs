@@ -1,11 +1,12 @@
 //! Hashes the tags of an Exif block or a TIFF (CIPA DC-008, TIFF 6.0). Duplicate detection uses the digests to find
 //! metadata that would be lost if a copy were deleted.
 
-use super::{FileDigests, xmp};
+use omma_media::metadata::{LOCATION_DIGEST, add_xmp_packet};
+
+use super::FileDigests;
 use crate::decoders::tiff_directory::{Directory, Tiff};
 use crate::metadata::XMP_TAG;
 use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
-use crate::metadata::named_digests::LOCATION_DIGEST;
 
 /// The maximum number of tags in a directory, since each lookup takes linear time. If a directory has more, the caller
 /// hashes the block as a whole.
@@ -46,7 +47,7 @@ fn add_directory(
         seen_tags.push(tag);
 
         if tag == XMP_TAG {
-            xmp::add_packet(&mut digests.xmp, directory.bytes(tag)?);
+            add_xmp_packet(&mut digests.xmp, directory.bytes(tag)?);
         } else if !describes_encoding(tag) {
             digests
                 .exif

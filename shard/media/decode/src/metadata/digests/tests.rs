@@ -1,7 +1,7 @@
+use omma_media::metadata::DIGESTS_ATTRIBUTE;
 use proptest::prelude::*;
 
 use super::*;
-use crate::DIGESTS_ATTRIBUTE;
 use crate::decoders::tiff_directory::tests::tiff;
 use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
 

@@ -1,10 +1,14 @@
 //! `omma-shard`: runs a shard node.
+//!
+//! This package only parses the command line, and links `omma-shard` with `omma-media-worker`. It is separate so that
+//! the library does not depend on the decoders.
 
 #![forbid(unsafe_code)]
 
 use clap::Parser;
 use omma_common::shutdown::Shutdown;
 use omma_encoder::exit_process;
+use omma_media_worker as _;
 use omma_server::admin::{Admin, Probes};
 use omma_server::telemetry::TelemetryArgs;
 use omma_shard::{EncoderNodeArgs, ShardArgs};

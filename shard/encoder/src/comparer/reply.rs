@@ -1,68 +1,13 @@
-//! The child process that compares thumbnails. Its responses are validated, because a malicious thumbnail may have
-//! compromised it.
-
-use std::sync::Arc;
+//! Converts the responses of the child process that compares thumbnails. They are validated, because a malicious
+//! thumbnail may have compromised it.
 
 use omma_cluster::duplicates::relation::invert_transform;
-use omma_decode::{DecodeRequest, catch_panic};
+use omma_media::compare::{Kind, Match, Verification};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
-use omma_sandbox::Worker;
-use omma_verify::{Kind, Thumbnail, Verification, compare, locate};
-use quick_cache::unsync::Cache;
-use serde::{Deserialize, Serialize};
 
-use super::{Candidate, Comparison, ComparisonFailed};
-
-/// An upper bound on the number of pixels of a thumbnail that Omma creates.
-const MAX_PIXELS: u64 = 512 * 1024;
-
-/// The number of decoded thumbnails that a child process caches. Each takes 150 KB, or 400 KB for a panorama.
-const CACHE_CAPACITY: usize = 128;
-
-/// The kind of comparison between a thumbnail and its candidates.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) enum Mode {
-    /// Determines how the two images are related.
-    Compare,
-    /// Only checks whether the thumbnail is a part of the candidate. This is faster, and finds smaller parts.
-    Locate,
-}
-
-/// A request to the child process. Its binary payload is the concatenation of all thumbnail files.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Request {
-    mode: Mode,
-    /// The file size of the thumbnail that the candidates are compared with.
-    thumbnail_len: usize,
-    /// For each candidate, `(file_len, is_first)`. A [`Reply`] describes how a first image relates to a second image.
-    /// In [`Mode::Compare`], `is_first` makes the candidate the first image. Otherwise, it is the second.
-    candidates: Vec<(usize, bool)>,
-}
-
-impl Request {
-    /// Returns the request and its binary payload.
-    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], mode: Mode) -> (Self, Vec<u8>) {
-        let files: Vec<&[u8]> = [thumbnail]
-            .into_iter()
-            .chain(candidates.iter().map(|c| &c.thumbnail[..]))
-            .collect();
-        let candidates = candidates
-            .iter()
-            .map(|candidate| (candidate.thumbnail.len(), candidate.is_first))
-            .collect();
-        (
-            Self {
-                mode,
-                thumbnail_len: thumbnail.len(),
-                candidates,
-            },
-            files.concat(),
-        )
-    }
-}
+use super::Comparison;
 
 /// The relation that the child process found for one pair of thumbnails.
-#[derive(Serialize, Deserialize)]
 pub(super) struct Reply {
     kind: DuplicateKind,
     /// For `PartOf`: whether the first image is the whole, and the second one is cropped from it.
@@ -76,6 +21,15 @@ pub(super) struct Reply {
     similarity: f32,
 }
 
+impl From<Match> for Reply {
+    fn from(found: Match) -> Self {
+        match found {
+            Match::Related(verification) => verification.into(),
+            Match::Located(bounds) => Self::from_location(bounds),
+        }
+    }
+}
+
 impl From<Verification> for Reply {
     fn from(
         Verification {
@@ -86,7 +40,7 @@ impl From<Verification> for Reply {
             similarity,
         }: Verification,
     ) -> Self {
-        use omma_verify::Difference as VerifyDifference;
+        use omma_media::compare::Difference as VerifyDifference;
         let differences = differences.into_iter().map(|difference| match difference {
             VerifyDifference::Rotated => Difference::Rotated,
             VerifyDifference::Mirrored => Difference::Mirrored,
@@ -175,73 +129,6 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
         width: right - left,
         height: bottom - top,
     }
-}
-
-/// A decoded thumbnail. `Ok(None)` means that it has no detail to compare.
-type DecodeResult = Result<Option<Arc<Thumbnail>>, ComparisonFailed>;
-
-/// The state of the child process: a cache of decoded thumbnails, keyed by the hash of their files. The duplicates of
-/// an image are all compared with each other, so the same thumbnails arrive repeatedly.
-pub(super) struct CompareWorker(Cache<blake3::Hash, DecodeResult>);
-
-omma_sandbox::register!(CompareWorker);
-
-impl Worker for CompareWorker {
-    const NAME: &'static str = "omma-comparer";
-    type Request = Request;
-    type Response = Vec<Result<Option<Reply>, ComparisonFailed>>;
-
-    fn start() -> Self {
-        crate::os::keep_free_memory();
-        Self(Cache::new(CACHE_CAPACITY))
-    }
-
-    fn run(&mut self, request: Request, mut payload: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
-        let mut decode_next =
-            |file_len: usize| self.decode_cached(payload.split_off(..file_len).ok_or(ComparisonFailed)?, request.mode);
-        let reference = decode_next(request.thumbnail_len);
-        let replies = request.candidates.into_iter().map(|(file_len, is_first)| {
-            let (Some(reference), Some(candidate)) = (&reference.clone()?, decode_next(file_len)?) else {
-                return Ok(None);
-            };
-            catch_panic(|| match request.mode {
-                Mode::Compare if is_first => compare(&candidate, reference).map(Reply::from),
-                Mode::Compare => compare(reference, &candidate).map(Reply::from),
-                Mode::Locate => locate(reference, &candidate).map(Reply::from_location),
-            })
-            .ok_or(ComparisonFailed)
-        });
-        (replies.collect(), Vec::new())
-    }
-}
-
-impl CompareWorker {
-    fn decode_cached(&mut self, thumbnail: &[u8], mode: Mode) -> DecodeResult {
-        // `Locate` is used on the hits of a search, which rarely repeat, so caching them would not help. It would also
-        // waste memory, because `locate` attaches a large image pyramid to each thumbnail.
-        if matches!(mode, Mode::Locate) {
-            return decode_thumbnail(thumbnail);
-        }
-        let hash = blake3::hash(thumbnail);
-        self.0.get(&hash).cloned().unwrap_or_else(|| {
-            let decoded = decode_thumbnail(thumbnail);
-            self.0.insert(hash, decoded.clone());
-            decoded
-        })
-    }
-}
-
-/// Decodes a thumbnail at its full size. Thumbnails are small, so they do not count toward the node's memory budget.
-fn decode_thumbnail(thumbnail: &[u8]) -> DecodeResult {
-    let decode = DecodeRequest {
-        max_pixels: MAX_PIXELS,
-        min_short_side: u32::MAX,
-        page: 0,
-        reserve_memory: &mut |_| Ok(()),
-    };
-    let pixels = decode.run(thumbnail).map_err(|_| ComparisonFailed)?.pixels;
-    catch_panic(|| Thumbnail::from_rgb(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new))
-        .ok_or(ComparisonFailed)
 }
 
 #[cfg(test)]

@@ -1,76 +1,8 @@
-//! Names the dominant colors of an image, and parses color names in queries. This is needed because embeddings barely
-//! distinguish colors.
+//! Names the dominant colors of an image. This is needed because embeddings barely distinguish colors.
 
 use image::RgbImage;
 use omma_decode::SrgbConversion;
-
-/// The eleven basic color terms of English (Berlin and Kay, 1969), each with sample colors that people call by this
-/// name. Each term is wrapped in a slice, to have the same type as the lists of terms in [`COLOR_SYNONYMS`].
-const BASIC_COLORS: [(&[&str], &[u32]); 11] = [
-    (&["black"], &[0x000000, 0x1d1d20, 0x2b2b2b]),
-    (&["white"], &[0xffffff, 0xf0f0ee, 0xe6e4de, 0xd8d8d8]),
-    (&["gray"], &[0x929591, 0x6b6b6b]),
-    (&["red"], &[0xe50000, 0xb00020, 0x650021, 0xcf524e, 0x8f1402]),
-    (&["orange"], &[0xf97306, 0xffa756, 0xff5b00, 0xe17701]),
-    (&["yellow"], &[0xffff14, 0xfffd78, 0xceb301, 0xf5bf03, 0xf4d054]),
-    (
-        &["green"],
-        &[
-            0x15b01a, 0x96f97b, 0x033500, 0x029386, 0x6e750e, 0x4b6113, 0x77ab56, 0xa2bfa0, 0x89fe05, 0x06c2ac,
-            0x4f6b58,
-        ],
-    ),
-    (
-        &["blue"],
-        &[
-            0x0343df, 0x95d0fc, 0x00035b, 0x01153e, 0x75bbfd, 0x3f6f9f, 0x5a7fa8, 0x107ab0, 0x0a2340, 0x8fa8c4,
-            0x00a0c0,
-        ],
-    ),
-    (
-        &["purple"],
-        &[0x7e1e9c, 0xbf77f6, 0x35063e, 0x9a0eea, 0xc79fef, 0x665fd1, 0x856798],
-    ),
-    (
-        &["pink"],
-        &[
-            0xff81c0, 0xffd1df, 0xc20078, 0xcb416b, 0xff796c, 0xae7181, 0xe0a0b0, 0xd5869d,
-        ],
-    ),
-    (
-        &["brown"],
-        &[
-            0x653700, 0xad8150, 0xd1b26f, 0x3d2210, 0x7f5e45, 0xa58a6f, 0xc7ac7d, 0x8b5a3c,
-        ],
-    ),
-];
-
-/// Other color words, and the basic terms that match them.
-const COLOR_SYNONYMS: [(&str, &[&str]); 20] = [
-    ("grey", &["gray"]),
-    ("violet", &["purple"]),
-    ("lilac", &["purple"]),
-    ("indigo", &["purple", "blue"]),
-    ("turquoise", &["blue", "green"]),
-    ("teal", &["blue", "green"]),
-    ("cyan", &["blue", "green"]),
-    ("aqua", &["blue", "green"]),
-    ("navy", &["blue"]),
-    ("beige", &["brown", "white"]),
-    ("tan", &["brown"]),
-    ("khaki", &["brown", "green"]),
-    ("maroon", &["red", "brown"]),
-    ("burgundy", &["red"]),
-    ("crimson", &["red"]),
-    ("scarlet", &["red"]),
-    ("magenta", &["pink", "purple"]),
-    ("gold", &["yellow", "brown"]),
-    ("golden", &["yellow", "brown"]),
-    ("silver", &["gray", "white"]),
-];
-
-/// Words that are colors only before a noun: "an orange" is a fruit, "an orange bag" is not.
-const AMBIGUOUS_WORDS: [&str; 4] = ["orange", "gold", "golden", "silver"];
+use omma_media::colors::BASIC_COLORS;
 
 /// Sampling points per row and per column.
 const GRID_SIZE: u32 = 32;
@@ -86,16 +18,6 @@ const KERNEL_SIGMA: f32 = 0.025;
 const MIN_SHARE: f32 = 0.12;
 /// The minimum share of a dominant color, relative to the most common color.
 const MIN_RELATIVE_SHARE: f32 = 0.5;
-
-/// Returns the `names` that are basic color terms. The result is capped at the number of basic terms.
-pub(crate) fn filter_basic_terms(names: &[String]) -> Vec<&'static str> {
-    let terms = || BASIC_COLORS.iter().flat_map(|(terms, _)| terms.iter().copied());
-    names
-        .iter()
-        .filter_map(|name| terms().find(|term| term == name))
-        .take(BASIC_COLORS.len())
-        .collect()
-}
 
 /// Names the colors at the center of `image`, the most common first. There is usually one, and at most four. `profile`
 /// converts the pixels to sRGB.
@@ -194,37 +116,6 @@ fn oklab(rgb: [f32; 3]) -> [f32; 3] {
     ]
 }
 
-/// Parses a color at the start of `words`. Returns the basic terms that match it, and the number of words consumed.
-/// `is_object` tells whether a word names an object.
-pub(crate) fn parse_color(
-    words: &[String],
-    is_object: impl Fn(&str) -> bool,
-) -> Option<(&'static [&'static str], usize)> {
-    const SHADES: [&str; 5] = ["light", "dark", "bright", "pale", "deep"];
-    let (prefix_len, rest) = match words {
-        [first, rest @ ..] if SHADES.contains(&first.as_str()) => (1, rest),
-        _ => (0, words),
-    };
-    let (word, rest) = rest.split_first()?;
-    let names = basic_terms(word)?;
-    let has_suffix = rest.first().is_some_and(|next| next == "coloured" || next == "colored");
-    let suffix_len = usize::from(has_suffix);
-    let precedes_object = rest.get(suffix_len).is_some_and(|next| is_object(next));
-    if AMBIGUOUS_WORDS.contains(&word.as_str()) && !precedes_object {
-        return None;
-    }
-    Some((names, prefix_len + 1 + suffix_len))
-}
-
-/// Returns the basic color terms that `word` can mean, or `None` if it is not a color word.
-fn basic_terms(word: &str) -> Option<&'static [&'static str]> {
-    let basic = BASIC_COLORS.into_iter().map(|(names, _)| (names[0], names));
-    basic
-        .chain(COLOR_SYNONYMS)
-        .find(|(color_word, _)| *color_word == word)
-        .map(|(_, names)| names)
-}
-
 #[cfg(test)]
 mod tests {
     use image::Rgb;
@@ -268,25 +159,6 @@ mod tests {
                 let image = RgbImage::from_fn(90, 90, |_, y| Rgb(if y < 9 { [255; 3] } else { [r, g, b] }));
                 assert_eq!(dominant_colors(&image, None)[0], names[0], "{rgb:06x}");
             }
-        }
-    }
-
-    #[test]
-    fn color_words_are_distinguished_from_object_names() {
-        let parse_color = |text: &str| {
-            let words: Vec<String> = text.split(' ').map(str::to_owned).collect();
-            parse_color(&words, |word| ["bag", "orange"].contains(&word))
-        };
-        assert_eq!(parse_color("red bag"), Some((&["red"][..], 1)));
-        assert_eq!(parse_color("grey"), Some((&["gray"][..], 1)));
-        assert_eq!(parse_color("dark blue bag"), Some((&["blue"][..], 2)));
-        assert_eq!(
-            parse_color("light teal coloured bag"),
-            Some((&["blue", "green"][..], 3))
-        );
-        assert_eq!(parse_color("orange bag"), Some((&["orange"][..], 1)));
-        for object in ["orange", "orange and banana", "bag", "dark", "dark bag", "silver"] {
-            assert_eq!(parse_color(object), None, "{object}");
         }
     }
 }

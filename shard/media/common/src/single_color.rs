@@ -4,7 +4,7 @@
 //! look the same can get very different embeddings. The output is stable for dark colors, so the model is given a dark
 //! shade of the image's color instead.
 
-use omma_decode::channel_range;
+use crate::channel_range::channel_range;
 
 /// The maximum range of each channel for an image to count as a single color.
 const MAX_CHANNEL_RANGE: u8 = 10;
@@ -21,7 +21,7 @@ fn single_color(pixels: &[u8]) -> Option<[u8; 3]> {
 }
 
 /// Replaces the RGB `pixels` with a dark shade of their color, if they all have nearly the same color.
-pub(crate) fn darken(pixels: &mut [u8]) {
+pub fn darken(pixels: &mut [u8]) {
     if let Some(color) = single_color(pixels) {
         // Map each channel linearly from 0..=255 to the dark range 16..=63.
         let dark = color.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);

@@ -2,12 +2,12 @@
 //! wrong.
 
 use self::DetectionMode::{Both, Decoding, Sniffing};
-use super::decoders::{raw, svg};
 use super::error::{DecodeError, unsupported};
 
 /// A format that can be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+#[allow(missing_docs, reason = "most variants are just the names of formats")]
+pub enum Format {
     Jpeg,
     Png,
     Gif,
@@ -29,7 +29,7 @@ pub(super) enum Format {
 
 impl Format {
     /// Returns the name that error messages use.
-    pub(super) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Format::Jpeg => "JPEG",
             Format::Png => "PNG",
@@ -121,6 +121,10 @@ const PDF_HEADER: &[u8] = b"%PDF-";
 /// The maximum number of arbitrary bytes before a PDF's header. PDF viewers have the same limit.
 const MAX_PDF_HEADER_OFFSET: usize = 1024;
 
+/// The root element of an SVG must begin within this many bytes.
+const PROLOGUE_BYTES: usize = 4096;
+const UTF8_BOM: &[u8] = b"\xEF\xBB\xBF";
+
 /// Major brand of Canon's CR3.
 const CANON_RAW: &[u8; 4] = b"crx ";
 
@@ -142,7 +146,7 @@ pub fn sniff(start: &[u8]) -> Option<SniffResult> {
     // A text file can also begin with "BM", but it does not have four zero bytes at offset 6.
     let is_bmp = start.starts_with(b"BM") && start.get(6..10) == Some(&[0; 4]);
     // Only blank text may precede a PDF's header here, because other text may merely quote it.
-    let without_bom = start.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(start);
+    let without_bom = start.strip_prefix(UTF8_BOM).unwrap_or(start);
     let is_pdf = without_bom.trim_ascii_start().starts_with(PDF_HEADER);
     let detected = if is_dicom(start) {
         Ok(Format::Dicom)
@@ -156,8 +160,12 @@ pub fn sniff(start: &[u8]) -> Option<SniffResult> {
     Some(detected.map_or_else(SniffResult::Unsupported, |_| SniffResult::Supported))
 }
 
-/// Returns the format of `file`, or an error if it is unknown or not supported.
-pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
+/// Returns the format of `file`. A camera raw file with the signature of a TIFF counts as a TIFF, because only its
+/// directories tell them apart.
+///
+/// # Errors
+/// Fails if the format is unknown or not supported.
+pub fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
     // DICOM comes first, because its preamble may contain the signature of any other format.
     if is_dicom(file) {
         return Ok(Format::Dicom);
@@ -165,10 +173,10 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
     if is_webp(file) {
         return Ok(Format::WebP);
     }
-    if raw::is_raw(file) {
+    if has_raw_signature(file) {
         return Ok(Format::Raw);
     }
-    if svg::is_svg(file) {
+    if is_svg(file) {
         return Ok(Format::Svg);
     }
 
@@ -184,7 +192,7 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
 }
 
 /// Returns the offset of a PDF's header. Some web servers and printer drivers write other bytes before it.
-pub(super) fn find_pdf_header(file: &[u8]) -> Option<usize> {
+pub fn find_pdf_header(file: &[u8]) -> Option<usize> {
     let start = &file[..file.len().min(MAX_PDF_HEADER_OFFSET + PDF_HEADER.len())];
     memchr::memmem::find(start, PDF_HEADER)
 }
@@ -200,13 +208,13 @@ fn detect_by_ftyp_box(file: &[u8]) -> Option<DetectedFormat> {
 }
 
 /// Whether `file` has a signature that is unique to camera raw files. Most raw files have a TIFF signature instead.
-pub(super) fn has_raw_signature(file: &[u8]) -> bool {
+fn has_raw_signature(file: &[u8]) -> bool {
     detect_by_signature(file, Decoding) == Some(Ok(Format::Raw))
         || (file.get(4..8) == Some(b"ftyp") && file.get(8..12) == Some(CANON_RAW))
 }
 
 /// Whether a file starts like a standard DICOM file: with 128 arbitrary bytes (the preamble), followed by `DICM`.
-pub(super) fn has_dicom_preamble(start: &[u8]) -> bool {
+pub fn has_dicom_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
@@ -220,6 +228,16 @@ fn is_dicom(start: &[u8]) -> bool {
             start,
             [8, 0, 0..=0x20, 0, b'A'..=b'Z', b'A'..=b'Z', 0..=128, 0, ..] | [8, 0, 0..=0x20, 0, 2..=128, 0, 0, 0, ..]
         )
+}
+
+/// Whether a file is XML with an SVG in it.
+fn is_svg(file: &[u8]) -> bool {
+    let start = &file[..file.len().min(PROLOGUE_BYTES)];
+    let start = start.strip_prefix(UTF8_BOM).unwrap_or(start);
+    let is_xml = ["<svg", "<?xml", "<!--", "<!DOCTYPE svg"]
+        .iter()
+        .any(|prefix| start.trim_ascii_start().starts_with(prefix.as_bytes()));
+    is_xml && memchr::memmem::find(start, b"<svg").is_some()
 }
 
 fn is_webp(start: &[u8]) -> bool {

@@ -1,12 +1,10 @@
 //! Entry points for fuzzing the decoders and the preprocessing.
 
-use std::sync::LazyLock;
-
 use omma_decode::{DecodeRequest, DecodedImage};
+use omma_media::prepare::{CropMode, Filter, Preprocessing, Resize};
 use omma_resize::Resizer;
 
-use super::CropMode;
-use super::model::{Model, ModelSource};
+use crate::prepare::view::render_view;
 
 /// A small limit, so that the fuzzer tries many images per second.
 const MAX_PIXELS: u64 = 1 << 18;
@@ -17,6 +15,17 @@ const FULL_SIZE: u32 = u32::MAX;
 const SMALLEST_SIZE: u32 = 1;
 /// The first bytes of every JPEG file.
 const JPEG_SIGNATURE: &[u8] = b"\xFF\xD8\xFF";
+
+/// A typical model's preprocessing: a resize, followed by a center crop.
+const PREPROCESSING: Preprocessing = Preprocessing {
+    resize: Some(Resize::ShortestEdge(256)),
+    filter: Filter::Bicubic,
+    crop: Some((224, 224)),
+    factor: 1.0,
+    mean: [127.0; 3],
+    std: [128.0; 3],
+    matches_pillow: false,
+};
 
 /// Decodes an image file. A JPEG may be decoded at a reduced size, as long as its shorter side keeps `min_side` pixels.
 fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
@@ -30,31 +39,24 @@ fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
     .ok()
 }
 
-/// Decodes and preprocesses `bytes` for the built-in model.
+/// Decodes and preprocesses `bytes` for a model.
 ///
 /// # Panics
 /// Panics if the resulting tensor contains a value that is not finite.
 pub fn image_file(bytes: &[u8]) {
-    static MODEL: LazyLock<Option<Model>> = LazyLock::new(|| Model::read(&ModelSource::BuiltIn).ok());
-    let Some(model) = MODEL.as_ref() else {
-        panic!("the built-in model cannot be read")
-    };
     let Some(image) = decode(bytes, FULL_SIZE) else { return };
     let pixels = &image.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
 
-    let views = CropMode::WholeImageAndTiles.views(&model.preprocessing, pixels.dimensions());
+    let views = CropMode::WholeImageAndTiles.views(&PREPROCESSING, pixels.dimensions());
     // A view is one crop that the model embeds. Test the first view, and the last, which touches the right and bottom
     // edges of the image.
     for view in views.first().into_iter().chain(views.last()) {
-        let view_pixels = model
-            .preprocessing
-            .render_view(&image, *view, &mut Resizer::new())
-            .unwrap_or_else(|error| {
-                panic!("{} x {} pixels: {error}", pixels.width(), pixels.height());
-            });
+        let view_pixels = render_view(&PREPROCESSING, &image, *view, &mut Resizer::new()).unwrap_or_else(|error| {
+            panic!("{} x {} pixels: {error}", pixels.width(), pixels.height());
+        });
         let mut values = Vec::new();
-        model.preprocessing.normalize(&view_pixels, &mut values);
+        PREPROCESSING.normalize(&view_pixels, &mut values);
         assert!(values.iter().all(|x| x.is_finite()));
     }
 }

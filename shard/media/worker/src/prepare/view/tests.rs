@@ -4,12 +4,10 @@ use proptest::prelude::*;
 
 use super::*;
 
-impl Preprocessing {
-    fn apply(&self, image: &DecodedImage, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
-        let mut values = Vec::new();
-        self.normalize(&self.render_view(image, View::ModelDefault, resizer)?, &mut values);
-        Ok(values)
-    }
+fn apply(config: &Preprocessing, image: &DecodedImage, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+    let mut values = Vec::new();
+    config.normalize(&render_view(config, image, View::ModelDefault, resizer)?, &mut values);
+    Ok(values)
 }
 
 fn at_full_size(pixels: RgbImage) -> DecodedImage {
@@ -42,7 +40,7 @@ fn a_reduced_size_gives_nearly_the_same_tensor() {
     };
     let config = unnormalized(Some(Resize::ShortestEdge(64)), Some((56, 56)));
     let [reduced, full] =
-        [&reduced, &at_full_size(image)].map(|image| config.apply(image, &mut Resizer::new()).unwrap());
+        [&reduced, &at_full_size(image)].map(|image| apply(&config, image, &mut Resizer::new()).unwrap());
     let difference = reduced
         .iter()
         .zip(&full)
@@ -66,9 +64,12 @@ fn unnormalized(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessi
 #[test]
 fn crops_the_middle_and_pads_with_black() {
     let image = RgbImage::from_fn(4, 2, |x, y| Rgb([(10 * y + x) as u8, 100, 200]));
-    let values = unnormalized(None, Some((2, 4)))
-        .apply(&at_full_size(image), &mut Resizer::new())
-        .unwrap();
+    let values = apply(
+        &unnormalized(None, Some((2, 4))),
+        &at_full_size(image),
+        &mut Resizer::new(),
+    )
+    .unwrap();
     assert_eq!(values[..8], [0.0, 0.0, 1.0, 2.0, 11.0, 12.0, 0.0, 0.0]);
     assert_eq!(values[8..16], [0.0, 0.0, 100.0, 100.0, 100.0, 100.0, 0.0, 0.0]);
 }
@@ -80,7 +81,7 @@ fn normalizes_each_channel() {
     config.factor = 1.0 / 255.0;
     config.mean = [0.5; 3];
     config.std = [0.5, 0.25, 0.5];
-    let values = config.apply(&at_full_size(image), &mut Resizer::new()).unwrap();
+    let values = apply(&config, &at_full_size(image), &mut Resizer::new()).unwrap();
     assert!((values[0] + 1.0).abs() < 1e-6 && (values[4] - 1.0).abs() < 1e-6);
     assert!((f64::from(values[2]) - (127.0 / 255.0 - 0.5) / 0.25).abs() < 1e-6);
 }
@@ -109,7 +110,7 @@ fn a_region_is_stretched_to_the_output_size() {
         filter: Filter::Box,
         ..unnormalized(Some(Resize::ShortestEdge(4)), Some((2, 2)))
     };
-    let pixels = |view| config.render_view(&image, view, &mut Resizer::new()).unwrap();
+    let pixels = |view| render_view(&config, &image, view, &mut Resizer::new()).unwrap();
     assert_eq!(
         pixels(View::Stretched),
         [58, 45, 0, 178, 45, 0, 58, 145, 0, 178, 145, 0]
@@ -135,7 +136,7 @@ proptest! {
         let image = DecodedImage { extent: is_reduced.then_some(extent), ..at_full_size(pixels) };
         let config = unnormalized(None, Some((8, 8)));
         let part = View::Region([left, top, side(left), side(top)]);
-        prop_assert_eq!(config.render_view(&image, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
+        prop_assert_eq!(render_view(&config, &image, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
     }
 
     /// For any size of image, resize and crop, the output has the right length, and its values lie between black
@@ -148,7 +149,7 @@ proptest! {
         let mode = if exact { Resize::Exact { width: edge, height: edge } } else { Resize::ShortestEdge(edge) };
         let mut config = unnormalized(resize.then_some(mode), Some((w, h)));
         config.filter = Filter::from_pillow(filter).unwrap();
-        let values = config.apply(&at_full_size(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
+        let values = apply(&config, &at_full_size(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
         prop_assert_eq!(values.len(), (3 * w * h) as usize);
         // A solid color stays solid with every filter, and is darkened.
         prop_assert!(values.iter().all(|&x| x == 30.0 || x == 0.0));

@@ -8,7 +8,7 @@ use quick_xml::escape::unescape;
 use quick_xml::events::Event;
 
 use super::{
-    FileMetadata, MAX_TEXT_BYTES, MetadataDigests, camera_name, decimal_degrees, description_metadata, digests,
+    FileMetadata, MAX_TEXT_BYTES, MetadataDigests, add_xmp_packet, camera_name, decimal_degrees, description_metadata,
     from_entries, location_metadata, parse_time, time_metadata,
 };
 
@@ -28,7 +28,7 @@ const MAX_ITEMS: usize = 1024;
 /// under [`super::DIGESTS_ATTRIBUTE`] the hashes of its properties, which duplicate detection compares.
 pub fn read_xmp_sidecar(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
-    digests::xmp::add_packet(&mut sidecar_digests, sidecar);
+    add_xmp_packet(&mut sidecar_digests, sidecar);
 
     let mut metadata = parse_xmp(sidecar);
     metadata.extend(sidecar_digests.into_metadata());
@@ -37,7 +37,7 @@ pub fn read_xmp_sidecar(sidecar: &[u8]) -> FileMetadata {
 
 /// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts
 /// are ignored.
-pub(crate) fn parse_xmp(bytes: &[u8]) -> FileMetadata {
+pub fn parse_xmp(bytes: &[u8]) -> FileMetadata {
     let properties = Properties::parse(bytes);
     let camera = camera_name(properties.get("tiff:Make"), properties.get("tiff:Model"));
     let software = properties

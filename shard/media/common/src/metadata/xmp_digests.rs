@@ -39,7 +39,7 @@ const ENCODING_PROPERTIES: [&str; 18] = [
 const GROUPED_NAMESPACES: [&str; 6] = ["aux", "crs", "darktable", "exif", "exifEX", "tiff"];
 
 /// Adds each property of `packet` to `digests`. A packet that is not well-formed is also added as a whole.
-pub(in crate::metadata) fn add_packet(digests: &mut MetadataDigests, packet: &[u8]) {
+pub fn add_xmp_packet(digests: &mut MetadataDigests, packet: &[u8]) {
     if add_properties(digests, packet).is_none() {
         digests.add(OTHER_DIGEST, packet);
     }

@@ -4,18 +4,16 @@
 //!
 //! docs/guides/region-search.md has the measurements behind the constants.
 
-use omma_common::boxes;
-use omma_proto::v1::BoundingBox;
 use serde::{Deserialize, Serialize};
 
-use super::preprocess::Preprocessing;
+use super::preprocessing::Preprocessing;
 
 /// A rectangle as left, top, width and height, in fractions of the image size.
-pub(crate) type Rectangle = [f32; 4];
+pub type Rectangle = [f32; 4];
 
 /// The weight of the stretched whole image when its embedding is blended with that of the center crop. Using only the
 /// stretched image lowers recall, because the main object of a photo is usually at the center.
-pub(crate) const STRETCHED_WEIGHT: f32 = 0.4;
+pub const STRETCHED_WEIGHT: f32 = 0.4;
 /// The minimum aspect ratio of an elongated image. Phone screenshots count as elongated, but 16:9 photos do not.
 const MIN_ELONGATED_RATIO: f32 = 1.9;
 /// The maximum number of tiles along an elongated image. Tiles are square, but are made longer if this many squares
@@ -47,7 +45,7 @@ pub enum CropMode {
 
 /// The part of an image that is the input of one inference run.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum View {
+pub enum View {
     /// The result of the model's standard preprocessing.
     ModelDefault,
     /// The whole image, stretched to the model's input size.
@@ -57,13 +55,8 @@ pub(crate) enum View {
 }
 
 impl CropMode {
-    /// Returns a crop mode that embeds the given regions.
-    pub fn from_regions(regions: &[BoundingBox]) -> Self {
-        Self::Regions(regions.iter().copied().map(boxes::to_array).collect())
-    }
-
     /// Returns the 1 to 24 views of an image of `size`.
-    pub(crate) fn views(&self, preprocessing: &Preprocessing, size: (u32, u32)) -> Vec<View> {
+    pub fn views(&self, preprocessing: &Preprocessing, size: (u32, u32)) -> Vec<View> {
         // If the standard preprocessing crops the image, add a stretched view to cover the parts that it cuts off.
         let whole_image_views = if preprocessing.crop.is_some() {
             vec![View::ModelDefault, View::Stretched]
@@ -83,7 +76,7 @@ impl CropMode {
     }
 
     /// Returns a lower bound on the side length of a view, as a fraction of the image's shorter side.
-    pub(crate) fn min_view_side(&self) -> f32 {
+    pub fn min_view_side(&self) -> f32 {
         match self {
             Self::Regions(regions) => regions
                 .iter()
@@ -95,7 +88,8 @@ impl CropMode {
     }
 }
 
-pub(crate) fn shorter_side([_, _, width, height]: Rectangle) -> f32 {
+/// Returns the width or the height of a rectangle, whichever is smaller.
+pub fn shorter_side([_, _, width, height]: Rectangle) -> f32 {
     width.min(height)
 }
 
@@ -153,39 +147,9 @@ fn rectangles(
         .collect()
 }
 
-/// Whether an RGB image that is `width` pixels wide has almost no edges, like a clear sky or an empty page.
-pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
-    /// Two pixels that are `PIXEL_DISTANCE` apart form an edge if a channel differs by more than this.
-    const EDGE_THRESHOLD: u8 = 12;
-    const PIXEL_DISTANCE: usize = 6;
-    const MAX_EDGES_PER_MILLE: usize = 1;
-    const SAMPLING_STRIDE: usize = 5;
-
-    let pixels = pixels.as_chunks::<3>().0;
-    let mut edge_count = 0;
-    let mut sample_count = 0;
-    for index in (0..pixels.len())
-        .step_by(SAMPLING_STRIDE)
-        .filter(|index| index % width + PIXEL_DISTANCE < width)
-    {
-        let differs = |other: &[u8; 3]| {
-            other
-                .iter()
-                .zip(pixels[index])
-                .any(|(a, b)| a.abs_diff(b) > EDGE_THRESHOLD)
-        };
-        let right_index = index + PIXEL_DISTANCE;
-        let below_index = index + PIXEL_DISTANCE * width;
-        if pixels.get(right_index).is_some_and(differs) || pixels.get(below_index).is_some_and(differs) {
-            edge_count += 1;
-        }
-        sample_count += 1;
-    }
-    edge_count * 1000 < sample_count * MAX_EDGES_PER_MILLE
-}
-
 #[cfg(test)]
 mod tests {
+    use omma_common::boxes;
     use omma_common::limits::MAX_REGIONS;
     use proptest::prelude::*;
 
@@ -218,18 +182,5 @@ mod tests {
         ];
         let counts = sizes.map(|size| (tiles(size).len(), grid(size).len()));
         assert_eq!(counts, [(0, 9), (0, 9), (0, 9), (3, 12), (5, 24), (12, 24)]);
-    }
-
-    #[test]
-    fn a_gradient_is_blank_and_a_small_mark_is_not() {
-        let sky: Vec<u8> = (0..224 * 224)
-            .flat_map(|index| [90, 120, (index / 224) as u8])
-            .collect();
-        assert!(is_blank(&sky, 224));
-        let mut bird = sky;
-        for row in 100..112 {
-            bird[3 * (224 * row + 50)..][..3 * 12].fill(0);
-        }
-        assert!(!is_blank(&bird, 224));
     }
 }

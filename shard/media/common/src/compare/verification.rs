@@ -1,9 +1,9 @@
 //! The result of comparing two images.
 
-use crate::affine::Affine;
+use serde::{Deserialize, Serialize};
 
 /// How two images are related.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     /// One image is a copy of the other. It may be recompressed, resized, rotated, mirrored, converted to grayscale,
     /// brightened or blurred, and may have a caption or a solid border.
@@ -18,7 +18,7 @@ pub enum Kind {
 }
 
 /// One way in which two related images differ.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Difference {
     /// One image is rotated, by any angle.
     Rotated,
@@ -40,7 +40,7 @@ pub enum Difference {
 }
 
 /// How two images are related, and the transform that aligns them.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Verification {
     /// The kind of relation.
     pub kind: Kind,
@@ -56,21 +56,4 @@ pub struct Verification {
     /// The similarity of the aligned images, from 0 to 1. Among the copies of an image, the least altered one scores
     /// highest.
     pub similarity: f32,
-}
-
-impl Verification {
-    /// Returns the result for the same two images in the opposite order.
-    pub(crate) fn swapped(self) -> Self {
-        let kind = match self.kind {
-            Kind::FirstIsPart => Kind::SecondIsPart,
-            Kind::SecondIsPart => Kind::FirstIsPart,
-            kind => kind,
-        };
-        Self {
-            kind,
-            is_edited: [self.is_edited[1], self.is_edited[0]],
-            transform: Affine(self.transform).inverse().0,
-            ..self
-        }
-    }
 }

@@ -10,9 +10,9 @@ use super::{FileMetadata, from_entries};
 /// The name of the attribute that lists the digests. Each item has the form `NAME=DIGEST`.
 pub const DIGESTS_ATTRIBUTE: &str = "evidence.notes";
 /// The digest name for all metadata without a more specific name.
-pub(super) const OTHER_DIGEST: &str = "other_metadata";
+pub const OTHER_DIGEST: &str = "other_metadata";
 /// The digest name for GPS data. This digest is dropped in collections that are configured not to store locations.
-pub(super) const LOCATION_DIGEST: &str = "place";
+pub const LOCATION_DIGEST: &str = "place";
 
 /// The maximum number of names, so that the list fits into an attribute. Further values are added to [`OTHER_DIGEST`].
 const MAX_NAMES: usize = 16;
@@ -29,7 +29,7 @@ impl MetadataDigests {
     }
 
     /// Adds the field `key` with this `value` to the digest called `name`.
-    pub(super) fn add_field(&mut self, name: &str, key: &[u8], value: &[u8]) {
+    pub fn add_field(&mut self, name: &str, key: &[u8], value: &[u8]) {
         let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
         let has_room = self.0.len() < MAX_NAMES || self.0.contains_key(name) || name == LOCATION_DIGEST;
         let name = if has_room { name } else { OTHER_DIGEST };
@@ -40,12 +40,12 @@ impl MetadataDigests {
 
     /// Returns the attribute [`DIGESTS_ATTRIBUTE`], or nothing if no value was added.
     pub fn into_metadata(self) -> FileMetadata {
-        to_metadata([self])
+        digests_metadata([self])
     }
 }
 
 /// Lists the digests of several sources in one attribute [`DIGESTS_ATTRIBUTE`].
-pub(super) fn to_metadata(sources: impl IntoIterator<Item = MetadataDigests>) -> FileMetadata {
+pub fn digests_metadata(sources: impl IntoIterator<Item = MetadataDigests>) -> FileMetadata {
     let digests = sources.into_iter().flat_map(|source| source.0);
     let items: Vec<String> = digests
         .map(|(name, digest)| format!("{name}={:08x}", digest as u32))
