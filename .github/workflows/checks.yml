@@ -34,8 +34,6 @@ jobs:
             ~/.cache/omma-ci/target/debug
       # The disk fault and power failure tests need root to mount file systems.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
-        # The test images are not in the repository.
-        env: { OMMA_ALLOWED_SKIPS: test-data }
       - if: ${{ !cancelled() }}
         run: sudo chown -R "$USER" ~/.cache/omma-ci ~/.cargo
       # Cache only the dependencies, because .ci/run always recompiles Omma's crates.

@@ -51,12 +51,21 @@ jobs:
       # The runner has cgroup v2, which deploy/local-kubernetes does not support, so this part falls back to kind.
       - if: matrix.part == 'kubernetes'
         run: .github/prepare-runner kind
+      # The photos are not in the repository. Without these two variables, the part fails and lists what it needs.
+      - if: matrix.part == 'quality' && vars.TEST_DATA_URL != ''
+        run: |
+          curl --fail --location --silent --show-error --output "$RUNNER_TEMP/photos.tar" "$URL"
+          echo "$SHA256  $RUNNER_TEMP/photos.tar" | sha256sum --check
+          mkdir "$RUNNER_TEMP/photos"
+          tar --extract --file "$RUNNER_TEMP/photos.tar" --directory "$RUNNER_TEMP/photos"
+          echo "OMMA_TEST_DATA=$RUNNER_TEMP/photos" >> "$GITHUB_ENV"
+        env:
+          URL: ${{ vars.TEST_DATA_URL }}
+          SHA256: ${{ vars.TEST_DATA_SHA256 }}
       # Root is required to build images and to mount file systems.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/nightly "$PART"
         env:
           PART: ${{ matrix.part }}
-          # The test images are not in the repository.
-          OMMA_ALLOWED_SKIPS: test-data
           # The cache has no release build, so the limit includes a full build.
           OMMA_NIGHTLY_MINUTES: "120"
       - if: failure()

@@ -3,12 +3,11 @@
 
     pip download --no-deps open-clip-torch==4.3.0 && unzip open_clip_torch-4.3.0-py3-none-any.whl 'open_clip/*'
     pip install ftfy regex numpy
-    clip_tokens.py open_clip ../shared/data/captions.csv
+    clip_tokens.py open_clip shard/encoder/models/fixtures/text/captions.txt
 
 The first line is the SHA-256 of the token IDs of all captions. It is followed by the token IDs of each entry in TEXTS.
 """
 
-import csv
 import hashlib
 import importlib.util
 import pathlib
@@ -42,8 +41,7 @@ def token_ids(clip, text):
 
 def main():
     clip = load_tokenizer(sys.argv[1])
-    with open(sys.argv[2], newline="", encoding="utf-8") as file:
-        captions = [row["text"] for row in csv.DictReader(file)]
+    captions = pathlib.Path(sys.argv[2]).read_text(encoding="utf-8").splitlines()
     lines = "".join(" ".join(map(str, token_ids(clip, text))) + "\n" for text in captions)
     print(len(captions), hashlib.sha256(lines.encode()).hexdigest())
     for text in TEXTS:

@@ -3,11 +3,11 @@
 
     pip install torch 'transformers>=5.4' pillow
     cargo build --workspace --example model_cost
-    integration-tests/python/publishers.py MODEL_FOLDER ../shared/data target/debug/examples/model_cost
+    integration-tests/python/publishers.py MODEL_FOLDER DATA_FOLDER target/debug/examples/model_cost
 
-The inputs are the images and descriptions in `captions.csv`, and some photos. The check fails if any cosine is below
-0.999 in float, or if the mean is below 0.995 in int8. Images with a color profile are converted to sRGB beforehand,
-because libraries round that conversion differently.
+DATA_FOLDER must contain `captions.csv`, with the columns path (of an image in DATA_FOLDER) and text (its description),
+and JPEGs in `photos`. The check fails if any cosine is below 0.999 in float, or if the mean is below 0.995 in int8.
+Images with a color profile are converted to sRGB beforehand, because libraries round that conversion differently.
 """
 
 import argparse

@@ -2,4 +2,6 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| omma_media_worker::fuzzing::image_file(bytes));
+use omma_media_worker::fuzzing::image_file;
+
+libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| image_file(bytes));

@@ -2,4 +2,6 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| omma_media_worker::fuzzing::reduced_jpeg(bytes));
+use omma_media_worker::fuzzing::reduced_jpeg;
+
+libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| reduced_jpeg(bytes));

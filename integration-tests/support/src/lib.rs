@@ -1,9 +1,11 @@
-//! Helpers for the tests of all crates: skipping tests, locating test data, and generating small PDFs.
+//! Helpers for the tests of all crates: skipping tests, and generating small PDFs and malformed images. This crate uses
+//! no other crate of Omma and no image library, so that it adds little to the build of any test.
 
 #![forbid(unsafe_code)]
 #![allow(clippy::missing_errors_doc, reason = "in test code, any error fails the test")]
 
 pub mod documents;
+pub mod malformed;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -22,42 +24,20 @@ pub fn repository() -> PathBuf {
 /// Panics in CI, unless `OMMA_ALLOWED_SKIPS` lists the requirement.
 #[track_caller]
 pub fn skip(requirement: &str) {
-    skip_with_detail(requirement, "");
-}
-
-#[track_caller]
-fn skip_with_detail(requirement: &str, detail: &str) {
-    let status = skip_command(requirement, detail).status();
+    let status = skip_command(requirement).status();
     assert!(
         status.as_ref().is_ok_and(|status| status.success()),
         "this test needs {requirement}: {status:?}"
     );
 }
 
-fn skip_command(requirement: &str, detail: &str) -> Command {
+fn skip_command(requirement: &str) -> Command {
     let mut command = Command::new(repository().join("scripts/skip"));
     // The test runner names each thread after its test.
     command
         .arg(requirement)
-        .arg(format!("{}{detail}", std::thread::current().name().unwrap_or("a test")));
+        .arg(std::thread::current().name().unwrap_or("a test"));
     command
-}
-
-/// Returns the path of a test data file. Looks in `OMMA_TEST_DATA` if it is set, and otherwise in `shared/data` under
-/// the repository and each of its ancestors. Calls [`skip`] and returns `None` if the file does not exist.
-#[track_caller]
-pub fn shared_data(relative: &str) -> Option<PathBuf> {
-    let path = match std::env::var_os("OMMA_TEST_DATA") {
-        Some(folder) => Some(PathBuf::from(folder).join(relative)).filter(|path| path.exists()),
-        None => repository()
-            .ancestors()
-            .map(|ancestor| ancestor.join("shared/data").join(relative))
-            .find(|path| path.exists()),
-    };
-    if path.is_none() {
-        skip_with_detail("test-data", &format!(", which reads shared/data/{relative},"));
-    }
-    path
 }
 
 /// Returns the files below `folder` that contain any of `needles`. Files that disappear meanwhile are skipped.
@@ -87,7 +67,7 @@ mod tests {
 
     /// Runs the skip script. Returns whether the test would pass, and the printed message.
     fn run_skip_script(requirement: &str, ci: &str, allowed: &str) -> (bool, String) {
-        let mut command = skip_command(requirement, "");
+        let mut command = skip_command(requirement);
         let output = command
             .envs([("CI", ci), ("OMMA_ALLOWED_SKIPS", allowed), ("OMMA_TEST_NOTES", "")])
             .output();

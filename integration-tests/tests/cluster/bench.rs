@@ -7,7 +7,8 @@ use anyhow::{Result, ensure};
 use omma_client::proto::{Quantization, VectorSpace};
 use omma_client::{CollectionOptions, Omma};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::folders::{binary, shared_data};
+use omma_integration_tests::folders::binary;
+use omma_integration_tests::images::{draw, jpeg};
 use serde_json::Value;
 
 const DATASET_FLAGS: &[&str] = &[
@@ -195,10 +196,14 @@ fn check_latencies(report: &Value) -> Result<()> {
 }
 
 async fn check_image_workload(bench: &Bench) -> Result<()> {
-    let Some(photos) = shared_data("photos") else {
-        return Ok(());
-    };
-    let photos = photos.display().to_string();
+    let folder = tempfile::tempdir()?;
+    for seed in 0..40 {
+        std::fs::write(
+            folder.path().join(format!("{seed}.jpg")),
+            jpeg(&draw(seed, 320, 240), 90)?,
+        )?;
+    }
+    let photos = folder.path().display().to_string();
     let dataset_flags = [
         "--images",
         &photos,

@@ -1,7 +1,6 @@
 //! Upserts corrupt, malicious and unusual files. Each is either stored or rejected, and the node keeps serving within
 //! its memory limit.
 
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -9,11 +8,11 @@ use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, REQUEST_TIMEOUT, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::note;
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
+use omma_test_support::malformed::{Expected, TestFile, all_files};
 
 const COLLECTION: &str = "hostile";
 /// Limit for the peak memory of the shard node, in bytes.
@@ -21,7 +20,7 @@ const MAX_MEMORY_BYTES: u64 = 2 << 30;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_files_fail_individually() -> Result<()> {
-    // The encoder's own tests decode all files.
+    // The decoders' own tests decode all files.
     upsert_files("hostile", 4).await
 }
 
@@ -33,21 +32,20 @@ async fn nightly_all_hostile_files_fail_individually() -> Result<()> {
 
 /// Upserts every `step`-th file.
 async fn upsert_files(name: &str, step: usize) -> Result<()> {
-    let Some(folder) = shared_data("malformed") else {
-        return Ok(());
-    };
-    let files: Vec<_> = files(&folder)?.into_iter().step_by(step).collect();
-    ensure!(files.len() > 100, "only {} files in {}", files.len(), folder.display());
+    let files: Vec<_> = all_files()?.into_iter().step_by(step).collect();
+    ensure!(files.len() > 100, "only {} files", files.len());
+    ensure!(
+        files.iter().any(|file| file.expected == Expected::Accepted),
+        "no valid file"
+    );
 
-    let valid_names = valid_files(&folder)?;
-    ensure!(!valid_names.is_empty(), "no valid file in the manifest");
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
 
     let stop = AtomicBool::new(false);
     let attack = async {
-        let outcome = send_all(&client, &folder, &files, &valid_names).await;
+        let outcome = send_all(&client, &files).await;
         stop.store(true, Ordering::Relaxed);
         outcome
     };
@@ -95,11 +93,11 @@ struct Report {
     slowest_file: String,
 }
 
-async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names: &[String]) -> Result<Report> {
+async fn send_all(client: &Client, files: &[TestFile]) -> Result<Report> {
     let mut report = Report::default();
-    for path in files {
-        let name = path.strip_prefix(folder)?.display().to_string();
-        let bytes = std::fs::read(path)?.into();
+    for file in files {
+        let name = file.name.clone();
+        let bytes = file.bytes.clone().into();
         let started_at = Instant::now();
         let response = client.upsert(COLLECTION, vec![image_with_content(&name, bytes)]).await;
         let elapsed = started_at.elapsed();
@@ -118,7 +116,7 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names
             None => report.stored += 1,
             Some(rejection) => {
                 report.rejected += 1;
-                check_rejection(&name, &rejection, valid_names)?;
+                check_rejection(&name, &rejection, file.expected)?;
             }
         }
         if elapsed > report.max_latency {
@@ -129,7 +127,7 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names
     Ok(report)
 }
 
-fn check_rejection(name: &str, rejection: &Rejection, valid_names: &[String]) -> Result<()> {
+fn check_rejection(name: &str, rejection: &Rejection, expected: Expected) -> Result<()> {
     let reasons = [Reason::InvalidImage, Reason::UnsupportedImage, Reason::ImageTooLarge];
     let Some(reason) = reasons.into_iter().find(|reason| reason.name() == rejection.reason) else {
         bail!("{name}: {rejection:?}");
@@ -137,7 +135,7 @@ fn check_rejection(name: &str, rejection: &Rejection, valid_names: &[String]) ->
     rejection.check(reason, "").with_context(|| name.to_owned())?;
     let lacks_library = format!("{rejection:?}").contains("libheif: install it");
     ensure!(
-        lacks_library || !valid_names.iter().any(|valid_name| valid_name == name),
+        lacks_library || expected != Expected::Accepted,
         "{name} is a valid image: {rejection:?}"
     );
     Ok(())
@@ -165,37 +163,4 @@ async fn upsert_valid_images(client: &Client, stop: &AtomicBool) -> Result<(u64,
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     Ok((n, max_latency))
-}
-
-/// Returns all files under `folder` except the manifest, sorted.
-fn files(folder: &Path) -> Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder)? {
-            let path = entry?.path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.file_name().is_some_and(|name| name != "manifest.csv") {
-                paths.push(path);
-            }
-        }
-    }
-    paths.sort();
-    Ok(paths)
-}
-
-/// Returns the files that must be accepted. In the manifest (path,origin,bytes,sha256,note,…), their note starts with
-/// VALID.
-fn valid_files(folder: &Path) -> Result<Vec<String>> {
-    let manifest = std::fs::read_to_string(folder.join("manifest.csv"))?;
-    let valid_names = manifest.lines().skip(1).filter_map(|line| {
-        let mut columns = line.split(',');
-        let path = columns.next()?;
-        let note = columns.nth(3)?;
-        note.trim_start_matches('"')
-            .starts_with("VALID")
-            .then(|| path.to_owned())
-    });
-    Ok(valid_names.collect())
 }

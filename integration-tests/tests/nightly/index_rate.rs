@@ -1,7 +1,8 @@
-//! Compares the throughput of `omma index` with that of the encoder alone, on the shared photos. Slow; run with:
+//! Compares the throughput of `omma index` with that of the encoder alone, on real photos. Slow; run with:
 //!
 //! ```text
 //! cargo build --release --workspace --bins --examples
+//! export OMMA_TEST_DATA=FOLDER
 //! cargo test --release --workspace --test nightly index_rate -- --ignored --nocapture
 //! ```
 
@@ -10,7 +11,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::folders::{binary, profile_folder, shared_data};
+use omma_integration_tests::folders::{benchmark_data, binary, profile_folder};
 use omma_integration_tests::note;
 
 /// Each round measures both programs, because the machine's speed varies over time.
@@ -19,9 +20,11 @@ const ROUNDS: usize = 5;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of indexing throughput with 3,000 photos"]
 async fn compare_index_throughput_with_encoder() -> Result<()> {
-    let Some(photos) = shared_data("photos") else {
-        return Ok(());
-    };
+    let required = [(
+        "photos",
+        "a folder with at least 1,000 JPEG photos and no other files; it may have subfolders",
+    )];
+    let photos = benchmark_data(&required)?.join("photos");
     let cluster = Cluster::start(ClusterOptions::single("index_rate")).await?;
     let address = cluster.address()?.to_owned();
     let ratios = tokio::task::spawn_blocking(move || measure(&photos, &address)).await??;

@@ -41,6 +41,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::ParentSpan;
+use omma_media::prepare::{Options, View};
 use tokio::sync::oneshot;
 
 use self::capacity::QueueCapacity;
@@ -48,8 +49,6 @@ use self::decode::{PipelineState, spawn};
 use self::latest_start::LatestStart;
 use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
-use omma_media::prepare::{Options, View};
-
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
 use super::decoder::ModelInput;

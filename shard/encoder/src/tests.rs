@@ -2,7 +2,6 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
-pub(crate) mod malformed;
 mod several_models;
 
 use std::sync::OnceLock;

@@ -1,13 +1,13 @@
 //! Decompression bombs: small image files that take a lot of memory or time to decode.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use futures::StreamExt;
 use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::hostile_profiles::nested_profiles;
+use omma_test_support::malformed::TestFile;
 use tonic::Code;
 
 use super::COLLECTION;
@@ -16,8 +16,8 @@ use super::COLLECTION;
 pub(crate) const BOMBS: [(&str, &str, &str); 5] = [
     (
         "pixel bomb",
-        "50 PNGs of 109 KB that declare 30,000 x 30,000",
-        "bomb_30000x30000_1bit_a.png",
+        "50 PNGs of about 115 KB that declare 30,000 x 30,000",
+        "pixel_bomb.png",
     ),
     (
         "pixel bomb, GIF",
@@ -27,26 +27,19 @@ pub(crate) const BOMBS: [(&str, &str, &str); 5] = [
     (
         "text bomb",
         "50 PNGs whose zTXt chunk inflates to 64 MiB",
-        "ztxt_bomb.png",
+        "text_bomb.png",
     ),
     (
         "profile bomb",
         "50 PNGs whose ICC profile inflates to 96 MiB",
-        "iccp_bomb.png",
+        "profile_bomb.png",
     ),
-    ("frame bomb", "50 GIFs of 500 frames", "anim_500_frames.gif"),
+    ("frame bomb", "50 GIFs of 500 frames", "500_frames.gif"),
 ];
 
-pub(crate) async fn malformed_files(client: &Client, folder: &Path) -> Result<String> {
-    let mut files: Vec<_> = std::fs::read_dir(folder)?
-        .map(|e| Ok(e?.path()))
-        .collect::<Result<_>>()?;
-    files.sort();
+pub(crate) async fn malformed_files(client: &Client, files: Vec<TestFile>) -> Result<String> {
     let count = files.len();
-    let upsert = |path: PathBuf| async move {
-        let bytes = std::fs::read(&path).unwrap_or_default().into();
-        client.upsert(COLLECTION, vec![image_with_content("h", bytes)]).await
-    };
+    let upsert = |file: TestFile| client.upsert(COLLECTION, vec![image_with_content("h", file.bytes.into())]);
     let responses: Vec<_> = futures::stream::iter(files)
         .map(upsert)
         .buffer_unordered(8)

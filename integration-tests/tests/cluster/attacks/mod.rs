@@ -15,9 +15,10 @@ mod unauthenticated;
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::folders::{shared_data, target_folder};
+use omma_integration_tests::folders::target_folder;
+use omma_test_support::malformed::crafted_files;
 
 use connections::{
     ATTACK_CONNECTIONS, MAX_CONNECTIONS, NIGHTLY_ATTACK_CONNECTIONS, allow_many_connections, full_streams,
@@ -252,24 +253,19 @@ async fn no_attack_affects_other_clients() -> Result<()> {
     let description =
         "50 TIFFs of 8 x 8 pixels with a JPEG of 16,384 x 16,384 inside, 50 of 8 x 4,096 in a tile of 65,536 x 4,096";
     attack(&cluster, "bomb in a TIFF", description, tiff_bombs(&client)).await?;
-    if let Some(folder) = shared_data("malformed/synthetic") {
-        for (name, description, file) in BOMBS {
-            attack(
-                &cluster,
-                name,
-                description,
-                bomb(&client, std::fs::read(folder.join(file))?.into()),
-            )
-            .await?;
-        }
-        attack(
-            &cluster,
-            "hostile images",
-            "all synthetic malformed files, 8 at once",
-            malformed_files(&client, &folder),
-        )
-        .await?;
+
+    let files = crafted_files()?;
+    for (name, description, file_name) in BOMBS {
+        let file = files.iter().find(|file| file.name == file_name).context(file_name)?;
+        attack(&cluster, name, description, bomb(&client, file.bytes.clone().into())).await?;
     }
+    attack(
+        &cluster,
+        "hostile images",
+        "all crafted malformed files, 8 at once",
+        malformed_files(&client, files),
+    )
+    .await?;
     Ok(())
 }
 

@@ -1,10 +1,11 @@
-//! Regression tests with files that were once indexed incorrectly. The files are not in the repository: see
-//! `shared_data`.
+//! Regression tests with files that were once indexed incorrectly. The files that need a special encoder are in
+//! the folder `cases`, and the others are generated.
 
 use anyhow::{Context, Result, ensure};
-use omma_integration_tests::folders::shared_data;
+use omma_integration_tests::folders::repository;
 use omma_test_support::skip;
 
+use super::generated_cases::{write_dated_photos, write_images, write_live_photos, write_webdataset};
 use crate::home::Home;
 
 /// The folder of a case, the query file, and the ID and minimum score of each expected hit.
@@ -30,14 +31,16 @@ const CASES: [Case; 8] = [
     ("heic-mirrored-upside-down", "upright.jpg", &[("selfie.heic", 0.97)]),
 ];
 
-/// Starts a server whose working directory links to the test files as `cases`. Returns `None` if they are missing.
-async fn start(name: &str) -> Result<Option<Home>> {
-    let Some(cases) = shared_data("../cases/files") else {
-        return Ok(None);
-    };
+/// Starts a server whose working directory has a folder `cases`, with links to the cases in the repository.
+async fn start(name: &str) -> Result<Home> {
     let home = Home::start(name).await?;
-    std::os::unix::fs::symlink(cases, home.folder.join("cases"))?;
-    Ok(Some(home))
+    let cases = home.folder.join("cases");
+    std::fs::create_dir(&cases)?;
+    for entry in std::fs::read_dir(repository().join("integration-tests/tests/cluster/files/cases"))? {
+        let entry = entry?;
+        std::os::unix::fs::symlink(entry.path(), cases.join(entry.file_name()))?;
+    }
+    Ok(home)
 }
 
 /// Indexes a folder of a case. Returns `false` if a required program or library is not installed.
@@ -75,9 +78,8 @@ fn check_scores(home: &Home, (case, query, expected): Case) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
-    let Some(home) = start("images").await? else {
-        return Ok(());
-    };
+    let home = start("images").await?;
+    write_images(&home)?;
     for case in CASES {
         if !index(&home, case.0, "pictures")? {
             return Ok(());
@@ -111,12 +113,10 @@ async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_heics_are_scaled_down() -> Result<()> {
-    let Some(home) = start("large").await? else {
-        return Ok(());
-    };
+    let home = start("large").await?;
     if index(&home, "heic-too-large", "pictures")? {
         home.expect_success("get 108-megapixels.heic -c heic-too-large", "11776x")?;
-        let small = std::fs::read(home.folder.join("cases/heic-too-large/small.heic"))?;
+        let small = std::fs::read(home.folder.join("cases/heic-contrast-too-high/pictures/cup.heic"))?;
         home.write(
             "17-mib.heic",
             [&small[..], b"\x01\x10\0\x08free", &vec![0; 17 << 20]].concat(),
@@ -128,9 +128,8 @@ async fn large_heics_are_scaled_down() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dates_captions_and_videos_are_indexed() -> Result<()> {
-    let Some(home) = start("others").await? else {
-        return Ok(());
-    };
+    let home = start("others").await?;
+    write_dated_photos(&home, "cases/no-filter-by-date-taken/pictures")?;
     home.expect_success("index cases/no-filter-by-date-taken/pictures", "2 new")?;
     for filter in [
         "taken >= 2024-01-01",
@@ -140,6 +139,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
         ensure!(home.ids(filter).await? == ["2024/cup.jpg"], "{filter}");
     }
 
+    write_webdataset(&home, "cases/archives-called-no-pictures/shards/00000.tar")?;
     home.expect_success(
         "index cases/archives-called-no-pictures/shards",
         "2 images in 1 archive",
@@ -152,6 +152,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
             "count -c hdr-film-washed-out --by omma.colors --where video='hdr10.mp4'",
             "red",
         )?;
+        write_live_photos(&home, "cases/takeout-live-photos-twice/pictures")?;
         let report = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
         ensure!(
             report["created"] == 2 && report["skipped"][0].get("count").context("no skipped files")? == 2,

@@ -3,6 +3,7 @@
 mod archives;
 mod attributes;
 mod cases;
+mod generated_cases;
 #[cfg(target_os = "linux")]
 mod sandbox;
 

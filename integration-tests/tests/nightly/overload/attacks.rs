@@ -9,10 +9,10 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use image::{DynamicImage, ImageBuffer, ImageFormat, PixelWithColorType, Primitive, Rgba};
 use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
-use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::images::{draw, jpeg};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{IngestImagesRequest, Query, SearchRequest};
+use omma_test_support::malformed::crafted_files;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -66,11 +66,8 @@ where
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of latency under attack"]
 async fn malicious_files() -> Result<()> {
-    let Some(folder) = shared_data("malformed/synthetic") else {
-        return Ok(());
-    };
-    let files = std::fs::read_dir(folder)?.map(|entry| Ok(std::fs::read(entry?.path())?.into()));
-    flood("hostile-images", 32, files.collect::<Result<_>>()?, SMALL_WIDTH).await
+    let files = crafted_files()?.into_iter().map(|file| file.bytes.into());
+    flood("hostile-images", 32, files.collect(), SMALL_WIDTH).await
 }
 
 /// Each image is valid, and decoding it needs nearly all available memory.

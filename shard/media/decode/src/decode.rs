@@ -498,4 +498,6 @@ pub(super) fn map_image_error(format: Format, error: ImageError) -> DecodeError 
 }
 
 #[cfg(test)]
+mod malformed_tests;
+#[cfg(test)]
 pub(super) mod tests;

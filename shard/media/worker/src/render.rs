@@ -1,4 +1,4 @@
-//! The worker that serves a [`Renderer`](omma_media::render::Renderer): it inspects a file, or renders a page as a JPEG.
+//! The worker that inspects a file for a client, or renders one of its pages as a JPEG.
 
 use omma_decode::{DecodeRequest, DecodedImage, load_libheif, page_count};
 use omma_media::error::DecodeError;
