@@ -2,19 +2,18 @@
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
-use std::io::Cursor;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
 use futures::future::try_join_all;
-use image::{ImageFormat, Rgb, RgbImage};
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
 use omma_media::prepare::CropMode;
+use omma_resize::{Pixels, encode_jpeg};
 use serde_json::json;
 
 use super::Context;
@@ -189,14 +188,20 @@ fn describe_driver(folder: &Path) -> Option<String> {
 }
 
 fn test_image() -> Result<Bytes, CliError> {
-    let pixels = RgbImage::from_fn(IMAGE_WIDTH, IMAGE_HEIGHT, |x, y| {
-        Rgb([x / 3, y / 2, (x ^ y) / 4].map(|value| value as u8))
-    });
-    let mut jpeg = Cursor::new(Vec::new());
-    pixels
-        .write_to(&mut jpeg, ImageFormat::Jpeg)
+    const JPEG_QUALITY: u8 = 75;
+
+    let points = (0..IMAGE_HEIGHT).flat_map(|y| (0..IMAGE_WIDTH).map(move |x| (x, y)));
+    let bytes: Vec<u8> = points
+        .flat_map(|(x, y)| [x / 3, y / 2, (x ^ y) / 4].map(|value| value as u8))
+        .collect();
+    let pixels = Pixels {
+        width: IMAGE_WIDTH,
+        height: IMAGE_HEIGHT,
+        bytes: &bytes,
+    };
+    let jpeg = encode_jpeg(pixels, JPEG_QUALITY)
         .map_err(|error| CliError::Failed(format!("cannot encode the test image: {error}")))?;
-    Ok(jpeg.into_inner().into())
+    Ok(jpeg.into())
 }
 
 /// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use image::RgbImage;
 use omma_sandbox::{Protocol, Sandbox, Task};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// The time limit for a page of a PDF or SVG. It is lower because a tiny file can keep the renderer busy until the time
 /// limit on each of its pages.
 const VECTOR_GRAPHICS_TIME_LIMIT: Duration = Duration::from_secs(20);
+
+const INVALID_RESPONSE: &str = "its decoder sent an invalid response";
 
 /// The maximum number of pixels of a rendition.
 pub const MAX_AREA: u64 = 8_000_000;
@@ -92,6 +95,20 @@ impl Renderer {
         Ok(rendition.jpeg)
     }
 
+    /// Returns the upright sRGB pixels of the first page of `file`, scaled down to at most [`MAX_AREA`] pixels.
+    ///
+    /// # Errors
+    /// Returns the reason if the file cannot be decoded, or if the sandbox fails.
+    pub fn render_pixels(&mut self, file: &[u8]) -> Result<RgbImage, String> {
+        let is_same_file = false;
+        match self.send(&Request::Pixels, file, is_same_file)? {
+            (Response::Pixels(width, height), bytes) if width > 0 && height > 0 => {
+                RgbImage::from_raw(width, height, bytes).ok_or_else(|| INVALID_RESPONSE.to_owned())
+            }
+            (other, _) => Err(other.into_error()),
+        }
+    }
+
     fn request_rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
         match self.send(request, file, is_same_file)? {
             (Response::Rendition(metadata), jpeg) => Ok(Rendition { jpeg, metadata }),
@@ -114,7 +131,7 @@ impl Renderer {
                 TIME_LIMIT
             },
             deadline,
-            // The payload is a JPEG. Allow four bytes per pixel, which is more than uncompressed RGB needs.
+            // The payload is usually a JPEG. Allow four bytes per pixel, which is more than uncompressed RGB needs.
             max_payload_bytes: 4 * MAX_AREA,
             // Grant the worker's requests for memory, up to the maximum.
             reserve: &mut |bytes: u64| Some(bytes.min(MAX_MEMORY_BYTES)),
@@ -142,6 +159,8 @@ pub enum Request {
     Render { page: u32, limits: RenditionLimits },
     /// See [`Renderer::render_preview`].
     Preview { page: u32, size: u32 },
+    /// See [`Renderer::render_pixels`].
+    Pixels,
 }
 
 /// The response of the child process.
@@ -156,6 +175,8 @@ pub enum Response {
     },
     /// The metadata of the original file. The binary payload is the JPEG.
     Rendition(FileMetadata),
+    /// The width and the height of the RGB pixels in the binary payload.
+    Pixels(u32, u32),
     /// The reason why the page cannot be rendered.
     Failed(String),
 }
@@ -165,7 +186,7 @@ impl Response {
     fn into_error(self) -> String {
         match self {
             Self::Failed(reason) => reason.replace(char::is_control, " "),
-            _ => "its decoder sent an invalid response".to_owned(),
+            _ => INVALID_RESPONSE.to_owned(),
         }
     }
 }

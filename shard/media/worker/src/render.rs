@@ -52,6 +52,16 @@ fn handle(request: Request, file: &[u8], reserve_memory: &mut dyn FnMut(u64)) ->
             let max_jpeg_bytes = 2 * MAX_AREA as usize;
             encode_rendition(image, (width, height), max_jpeg_bytes)
         }
+        Request::Pixels => {
+            let image = decode(file, MAX_AREA.isqrt() as u32, FIRST_PAGE, reserve_memory)?;
+            let sides = [image.pixels.width(), image.pixels.height()].map(f64::from);
+            let scale = (MAX_AREA as f64 / (sides[0] * sides[1])).sqrt().min(1.0);
+            let [width, height] = sides.map(|side| ((side * scale) as u32).max(1));
+            Ok((
+                Response::Pixels(width, height),
+                resize_to_srgb(&image, (width, height))?,
+            ))
+        }
     }
 }
 
@@ -106,26 +116,8 @@ fn encode_rendition(
     mut size: (u32, u32),
     max_bytes: usize,
 ) -> Result<(Response, Vec<u8>), String> {
-    let (width, height) = image.pixels.dimensions();
-    let whole_image = CropBox {
-        left: 0.0,
-        top: 0.0,
-        width: width.into(),
-        height: height.into(),
-    };
-
     loop {
-        let source = Pixels {
-            width,
-            height,
-            bytes: image.pixels.as_raw(),
-        };
-        let algorithm = Algorithm::Convolution(FilterType::CatmullRom);
-        let mut resized = Resizer::new().resize(source, whole_image, size, algorithm)?;
-        if let Some(conversion) = &image.color_conversion {
-            conversion.apply(&mut resized);
-        }
-
+        let resized = resize_to_srgb(&image, size)?;
         let output = Pixels {
             width: size.0,
             height: size.1,
@@ -137,6 +129,28 @@ fn encode_rendition(
         }
         size = (size.0.div_ceil(2), size.1.div_ceil(2));
     }
+}
+
+fn resize_to_srgb(image: &DecodedImage, size: (u32, u32)) -> Result<Vec<u8>, String> {
+    let (width, height) = image.pixels.dimensions();
+    let whole_image = CropBox {
+        left: 0.0,
+        top: 0.0,
+        width: width.into(),
+        height: height.into(),
+    };
+
+    let source = Pixels {
+        width,
+        height,
+        bytes: image.pixels.as_raw(),
+    };
+    let algorithm = Algorithm::Convolution(FilterType::CatmullRom);
+    let mut resized = Resizer::new().resize(source, whole_image, size, algorithm)?;
+    if let Some(conversion) = &image.color_conversion {
+        conversion.apply(&mut resized);
+    }
+    Ok(resized)
 }
 
 /// Returns the largest size within all limits that keeps the aspect ratio and does not upscale.
