@@ -65,6 +65,20 @@ fn is_default_caption(caption: &str) -> bool {
     caption.ends_with("DIGITAL CAMERA") || ["SONY DSC", "SAMSUNG", "default", "Exif_JPEG_PICTURE"].contains(&caption)
 }
 
+/// Decodes text as UTF-8 or, if that fails, as Latin-1. Old files do not declare their encoding.
+pub fn decode_text(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
+}
+
+/// Returns the one-based page number and the page count, or nothing for a single-page file. `page` is zero-based.
+pub fn page_metadata(page: u32, count: u32) -> FileMetadata {
+    let is_multi_page = count > 1;
+    from_entries([
+        ("page", is_multi_page.then_some((page + 1).into())),
+        ("pages", is_multi_page.then_some(count.into())),
+    ])
+}
+
 /// Collects the entries that have a value.
 pub fn from_entries<const N: usize>(entries: [(&str, Option<Value>); N]) -> FileMetadata {
     entries

@@ -10,8 +10,8 @@ use omma_media::channel_range;
 use omma_media::format::Format;
 
 use super::background::flatten_alpha;
-use super::decode::WORKING_MEMORY_BYTES;
 use super::decoders::{png, webp};
+use super::request::WORKING_MEMORY_BYTES;
 
 /// A frame has visible content if the values of some color channel span at least this range. A fade-in reaches this
 /// contrast after about a third of its duration, when the embedding model can already recognize the image.

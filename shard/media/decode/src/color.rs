@@ -219,7 +219,7 @@ mod tests {
                 let position = position % profile.len();
                 profile[position] = value;
             }
-            if let Some(conversion) = crate::decode::catch_panic(|| SrgbConversion::from_icc_profile(&profile, false)).flatten() {
+            if let Some(conversion) = crate::catch_panic(|| SrgbConversion::from_icc_profile(&profile, false)).flatten() {
                 conversion.apply(&mut [1, 2, 3, 4, 5, 6]);
             }
         }

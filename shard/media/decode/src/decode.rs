@@ -1,4 +1,4 @@
-//! Dispatches a file to the decoder for its format, and enforces the limits that all formats share.
+//! Dispatches a file to the decoder for its format.
 //!
 //! The declared size is checked before any pixel is decoded, and a large JPEG is decoded at a reduced size. 16-bit
 //! samples become 8-bit; gray, palette and CMYK become RGB. Colors stay in the file's color space, and the caller gets
@@ -6,32 +6,22 @@
 //! visible content.
 
 use std::io::Cursor;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use image::error::{ImageError, LimitErrorKind};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
-use omma_media::error::{DecodeError, Limit, unsupported};
+use omma_media::error::{DecodeError, unsupported};
 use omma_media::format::Format;
-use omma_media::metadata::FileMetadata;
+use omma_media::metadata::{FileMetadata, page_metadata};
 
 use super::animation;
-use super::background::flatten_alpha;
 use super::color::SrgbConversion;
 use super::decoders::{dng, gif, png, raw, tiff, webp};
-use super::error::{damaged, sanitize, unreadable};
+use super::error::{damaged, map_image_error, unreadable};
 use super::extent::Extent;
 use super::inspect::detect_format;
 use super::metadata;
-
-/// The bytes that a decoder may need in addition to the pixels, for tables, row buffers and metadata.
-pub(super) const WORKING_MEMORY_BYTES: u64 = 64 << 20;
-
-/// The reason that error messages give for a truncated file.
-pub(super) const TRUNCATED: &str = "it ends before its last pixels";
-
-/// The maximum width and height in pixels. The memory for a resize filter grows with the length of a side.
-pub(super) const MAX_SIDE: u32 = 1 << 17;
+use super::output::DecoderOutput;
+use super::request::{DecodeMode, DecodeRequest, TRUNCATED, WORKING_MEMORY_BYTES, area, catch_panic};
 
 /// The pixels and the metadata of an image file.
 pub struct DecodedImage {
@@ -43,28 +33,6 @@ pub struct DecodedImage {
     pub extent: Option<Extent>,
     /// The file's format, dimensions, and embedded metadata.
     pub metadata: FileMetadata,
-}
-
-/// The limits and options for decoding one file.
-pub struct DecodeRequest<'a> {
-    /// The maximum of width times height, as declared in the header.
-    pub max_pixels: u64,
-    /// The minimum length of the shorter side that the caller needs, in pixels. A JPEG that is several times larger is
-    /// decoded at a reduced size.
-    pub min_short_side: u32,
-    /// The zero-based page of a TIFF or PDF, or frame of a DICOM file. Other formats ignore it.
-    pub page: u32,
-    /// Called with the number of bytes that decoding needs, before they are allocated. Each call replaces the previous
-    /// reservation.
-    pub reserve_memory: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
-}
-
-/// Selects between [`DecodeRequest::run`] and its variants.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DecodeMode {
-    Regular,
-    Forensics,
-    Libjpeg,
 }
 
 impl DecodeRequest<'_> {
@@ -246,7 +214,7 @@ impl DecodeRequest<'_> {
             tiff::select_page(file, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
 
         let mut decoded = self.decode_first_tiff_page(&tiff::normalize_fill_order(&page))?;
-        decoded.metadata = metadata::page_metadata(self.page, page_count);
+        decoded.metadata = page_metadata(self.page, page_count);
         Ok(decoded)
     }
 
@@ -269,90 +237,6 @@ impl DecodeRequest<'_> {
         let extra_bytes = tiff::check_decompressed_size(file, self.max_pixels)?;
         self.read_pixels(format, decoder, extra_bytes)
     }
-
-    /// Checks the limits, reserves memory, and runs a decoder that has already read the header.
-    ///
-    /// `extra_bytes` is the memory that the decoder holds in addition to its output.
-    pub(super) fn read_pixels(
-        &mut self,
-        format: Format,
-        mut decoder: impl ImageDecoder,
-        extra_bytes: u64,
-    ) -> Result<DecoderOutput, DecodeError> {
-        self.check_size(format, decoder.dimensions())?;
-        let map_error = |e| map_image_error(format, e);
-
-        // Check that the decoder's output fits into the allocation limit, which allows four bytes per pixel. The check
-        // uses a clone, because `Limits::reserve` also subtracts the size from the limit. The TIFF decoder subtracts
-        // its output size too, so the output would otherwise be counted twice.
-        let mut limits = Limits::default();
-        limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY_BYTES));
-        limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;
-
-        // Converting the output to RGB or rotating it upright makes a copy.
-        let copy_bytes = area(decoder.dimensions()) * 3;
-        (self.reserve_memory)(decoder.total_bytes().saturating_add(copy_bytes + extra_bytes))?;
-        if format == Format::Gif {
-            // The GIF decoder applies the limit only to its frame buffer, not to its output. The memory for that buffer
-            // was reserved as `extra_bytes`.
-            limits.max_alloc = Some(extra_bytes);
-        }
-        decoder.set_limits(limits).map_err(map_error)?;
-
-        let header = DecoderOutput::from_header(&mut decoder);
-        let image = DynamicImage::from_decoder(decoder).map_err(map_error)?;
-        let is_high_depth = image.color().bytes_per_pixel() > image.color().channel_count();
-        let has_transparency = has_transparent_pixels(&image);
-        let pixels = if has_unused_alpha(format, &image) {
-            image.into_rgb8()
-        } else {
-            flatten_to_rgb(image)
-        };
-
-        let decoded = DecoderOutput { pixels, ..header };
-        Ok(decoded
-            .with_trait_if("high_depth", is_high_depth)
-            .with_trait_if("transparency", has_transparency))
-    }
-
-    /// Rejects a declared size that is empty, has too many pixels, or has too long a side.
-    pub(super) fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
-        let pixel_count = area((width, height));
-        if pixel_count == 0 {
-            return Err(damaged(format.name(), format!("it declares {width} x {height} pixels")));
-        }
-
-        let limit = self.max_pixels;
-        if pixel_count > limit {
-            let message = format!(
-                "the image has {width} x {height} pixels; the server has memory to decode {limit}: send \
-                 it smaller, or raise its --max-image-pixels (and --max-decode-memory-mib)"
-            );
-            return Err(DecodeError::TooLarge {
-                message,
-                limit: Some((Limit::Pixels, limit)),
-            });
-        }
-
-        // This limit is fixed, because no camera or scanner produces images with a longer side.
-        if width.max(height) > MAX_SIDE {
-            let message = format!("the image is {width} x {height}; no side may be longer than {MAX_SIDE} pixels");
-            return Err(DecodeError::TooLarge {
-                message,
-                limit: Some((Limit::Side, u64::from(MAX_SIDE))),
-            });
-        }
-        Ok(())
-    }
-}
-
-/// Runs `work`, and returns `None` if it panics. Anything that `work` was modifying may then be inconsistent.
-pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
-    catch_unwind(AssertUnwindSafe(work)).ok()
-}
-
-pub(super) fn area((width, height): (u32, u32)) -> u64 {
-    u64::from(width) * u64::from(height)
 }
 
 /// Returns the bytes needed to examine the frames of an animation, or 0 for a still image.
@@ -372,129 +256,10 @@ fn select_frame(mut decoded: DecoderOutput, is_animated: bool, format: Format, f
     decoded.with_trait_if("animation", is_animated)
 }
 
-/// How a JPEG was scaled down during decoding.
-#[derive(Clone, Copy)]
-pub(super) struct Reduction {
-    /// The width and height stored in the file.
-    pub(super) full_size: (u32, u32),
-    /// The factor by which both sides were divided.
-    pub(super) divisor: u32,
-}
-
-/// The result of a format-specific decoder, before the orientation is applied.
-pub(super) struct DecoderOutput {
-    pub(super) pixels: RgbImage,
-    pub(super) orientation: Orientation,
-    pub(super) color_conversion: Option<SrgbConversion>,
-    /// Set if the image was decoded at a reduced size.
-    pub(super) reduction: Option<Reduction>,
-    /// The Exif block, starting at its TIFF header.
-    pub(super) exif: Option<Vec<u8>>,
-    /// Format-specific metadata that the generic parsers cannot find.
-    pub(super) metadata: FileMetadata,
-    /// The names of properties that the file has but `pixels` cannot show, such as "transparency" or "animation". They
-    /// are reported in the file's metadata under the key `traits`.
-    pub(super) traits: Vec<&'static str>,
-}
-
-impl DecoderOutput {
-    /// Wraps pixels that are already upright and in sRGB.
-    pub(super) fn from_pixels(pixels: RgbImage) -> Self {
-        Self {
-            pixels,
-            orientation: Orientation::NoTransforms,
-            color_conversion: None,
-            reduction: None,
-            exif: None,
-            metadata: FileMetadata::new(),
-            traits: Vec::new(),
-        }
-    }
-
-    /// Derives the orientation and the color conversion from an Exif block and an ICC profile. `pixels` stays empty.
-    pub(super) fn from_exif_and_profile(exif: Option<Vec<u8>>, profile: Option<&[u8]>, is_gray: bool) -> Self {
-        // Some programs copy JPEG's Exif prefix into other formats.
-        let exif = exif.map(|exif| exif.strip_prefix(b"Exif\0\0").unwrap_or(&exif).to_vec());
-        // An invalid orientation is ignored.
-        let orientation = exif
-            .as_deref()
-            .and_then(Orientation::from_exif_chunk)
-            .unwrap_or(Orientation::NoTransforms);
-        let color_conversion = profile.and_then(|profile| SrgbConversion::from_icc_profile(profile, is_gray));
-
-        Self {
-            orientation,
-            color_conversion,
-            exif,
-            ..Self::from_pixels(RgbImage::default())
-        }
-    }
-
-    /// Reads the Exif block, the orientation and the ICC profile from a decoder. `pixels` stays empty.
-    pub(super) fn from_header(decoder: &mut impl ImageDecoder) -> Self {
-        let exif = decoder.exif_metadata().ok().flatten();
-        let profile = decoder.icc_profile().ok().flatten();
-        let is_gray = !decoder.color_type().has_color();
-        let mut output = Self::from_exif_and_profile(exif, profile.as_deref(), is_gray);
-
-        // A TIFF stores its orientation as a regular tag, not in an Exif block.
-        if let Ok(orientation) = decoder.orientation()
-            && orientation != Orientation::NoTransforms
-        {
-            output.orientation = orientation;
-        }
-        output
-    }
-
-    /// Adds `name` to `traits` if `condition` is true.
-    pub(super) fn with_trait_if(mut self, name: &'static str, condition: bool) -> Self {
-        if condition {
-            self.traits.push(name);
-        }
-        self
-    }
-}
-
-/// Converts an image to 8-bit RGB, compositing it onto a background if it has an alpha channel.
-pub(super) fn flatten_to_rgb(image: DynamicImage) -> RgbImage {
-    if image.has_alpha() {
-        flatten_alpha(&image.into_rgba8())
-    } else {
-        image.into_rgb8()
-    }
-}
-
-fn has_transparent_pixels(image: &DynamicImage) -> bool {
-    let pixel_bytes = usize::from(image.color().bytes_per_pixel());
-    // Alpha is the last channel, so check the last byte of each pixel.
-    let mut alpha_bytes = image.as_bytes().iter().skip(pixel_bytes - 1).step_by(pixel_bytes);
-    image.has_alpha() && alpha_bytes.any(|&alpha| alpha != 255)
-}
-
-/// Whether the alpha channel is only padding. Many programs write BMPs with an alpha of zero in every pixel.
-fn has_unused_alpha(format: Format, image: &DynamicImage) -> bool {
-    format == Format::Bmp && image.has_alpha() && image.as_bytes().iter().skip(3).step_by(4).all(|&alpha| alpha == 0)
-}
-
 fn rotate_upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
     let mut image = DynamicImage::ImageRgb8(pixels);
     image.apply_orientation(orientation);
     image.into_rgb8()
-}
-
-/// Converts an error of the `image` crate into one that can be shown to the sender of the file.
-pub(super) fn map_image_error(format: Format, error: ImageError) -> DecodeError {
-    let name = format.name();
-    match error {
-        ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
-            message: format!(
-                "the {name} image needs more memory to decode than is allowed; save it as a plain JPEG or PNG"
-            ),
-            limit: None,
-        },
-        ImageError::Unsupported(e) => unsupported(&format!("this kind of {name} ({})", sanitize(&e))),
-        other => damaged(name, sanitize(&other)),
-    }
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub(crate) mod webp;
 
 #[cfg(test)]
 mod tests {
-    use crate::decode::{DecodeRequest, catch_panic};
+    use crate::request::{DecodeRequest, catch_panic};
 
     /// Images with four quadrants: red and near-black on top, near-white and blue below. Their orientation tag
     /// transposes them.

@@ -2,8 +2,9 @@
 
 use std::fmt::Display;
 
-use image::error::{ImageError, ImageFormatHint, UnsupportedError, UnsupportedErrorKind};
-use omma_media::error::DecodeError;
+use image::error::{ImageError, ImageFormatHint, LimitErrorKind, UnsupportedError, UnsupportedErrorKind};
+use omma_media::error::{DecodeError, unsupported};
+use omma_media::format::Format;
 
 /// Removes control characters from a library's error message and truncates it, because it may quote the file.
 pub(super) fn sanitize(message: impl Display) -> String {
@@ -22,7 +23,22 @@ pub(super) fn damaged(format: &str, reason: impl Display) -> DecodeError {
     DecodeError::Invalid(format!("the {format} image is damaged: {reason}"))
 }
 
-/// Builds the equivalent of [`omma_media::error::unsupported`] for implementations of `ImageDecoder`.
+/// Converts an error of the `image` crate into one that can be shown to the sender of the file.
+pub(super) fn map_image_error(format: Format, error: ImageError) -> DecodeError {
+    let name = format.name();
+    match error {
+        ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
+            message: format!(
+                "the {name} image needs more memory to decode than is allowed; save it as a plain JPEG or PNG"
+            ),
+            limit: None,
+        },
+        ImageError::Unsupported(e) => unsupported(&format!("this kind of {name} ({})", sanitize(&e))),
+        other => damaged(name, sanitize(&other)),
+    }
+}
+
+/// Builds the equivalent of [`unsupported`] for implementations of `ImageDecoder`.
 pub(super) fn unsupported_feature(format: ImageFormatHint, what: String) -> ImageError {
     let kind = UnsupportedErrorKind::GenericFeature(what);
     ImageError::Unsupported(UnsupportedError::from_format_and_kind(format, kind))

@@ -3,8 +3,8 @@
 use omma_media::error::DecodeError;
 use omma_media::format::{self, Format};
 
-use crate::decode::catch_panic;
 use crate::decoders::{dicom, drawing, pdf, raw, tiff};
+use crate::request::catch_panic;
 
 /// Returns the format of `file`, or an error if it is unknown or not supported.
 pub(crate) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {

@@ -43,11 +43,14 @@ mod error;
 mod extent;
 mod inspect;
 mod metadata;
+mod output;
+mod request;
 mod warnings;
 
 pub use color::SrgbConversion;
-pub use decode::{DecodeRequest, DecodedImage, catch_panic};
+pub use decode::DecodedImage;
 pub use decoders::heif::load_libheif;
 pub use decoders::jpeg::strip_metadata;
 pub use extent::Extent;
 pub use inspect::page_count;
+pub use request::{DecodeRequest, catch_panic};

@@ -115,20 +115,6 @@ fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata
     primary
 }
 
-/// Decodes text as UTF-8 or, if that fails, as Latin-1. Old files do not declare their encoding.
-pub(crate) fn decode_text(bytes: &[u8]) -> String {
-    str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
-}
-
-/// Returns the one-based page number and the page count, or nothing for a single-page file. `page` is zero-based.
-pub(crate) fn page_metadata(page: u32, count: u32) -> FileMetadata {
-    let is_multi_page = count > 1;
-    from_entries([
-        ("page", is_multi_page.then_some((page + 1).into())),
-        ("pages", is_multi_page.then_some(count.into())),
-    ])
-}
-
 #[cfg(test)]
 mod tests {
     use omma_media::metadata::{description_metadata, parse_time};

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::decode::DecoderOutput;
+use crate::output::DecoderOutput;
 
 /// Equal to `omma_common::file_attributes::WARNINGS`.
 const WARNINGS_ATTRIBUTE: &str = "warnings";

@@ -1,4 +1,5 @@
 use image::{ImageFormat, Rgb};
+use omma_media::error::Limit;
 use proptest::prelude::*;
 
 use super::*;

@@ -3,7 +3,7 @@
 
 use hayro::kurbo::Rect;
 
-use crate::decode::DecoderOutput;
+use crate::output::DecoderOutput;
 
 /// Equal to `omma_common::file_attributes::HAS_RASTER_CONTENT`.
 const RASTER_CONTENT_ATTRIBUTE: &str = "has_raster_content";

@@ -18,12 +18,12 @@ use dicom_pixeldata::{
 use image::RgbImage;
 use omma_media::error::{DecodeError, unsupported};
 use omma_media::format::{Format, has_dicom_preamble};
-use omma_media::metadata::MAX_TEXT_BYTES;
+use omma_media::metadata::{MAX_TEXT_BYTES, page_metadata};
 
 use crate::color::ycbcr_to_rgb;
-use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::unreadable;
-use crate::metadata::page_metadata;
+use crate::output::DecoderOutput;
+use crate::request::{DecodeRequest, area};
 
 /// The only tags that are copied into the metadata. This allowlist keeps patient names, dates and IDs from leaking.
 const EXPORTED_TAGS: [(&str, Tag); 3] = [

@@ -12,7 +12,7 @@ use super::raw::{COLOR_FILTER_ARRAY, DNG_VERSION, LINEAR_RAW};
 use super::tiff_directory::{
     BITS_PER_SAMPLE, COMPRESSION, Directory, PHOTOMETRIC, SAMPLES_PER_PIXEL, STRIP_OFFSETS, Tiff,
 };
-use crate::decode::DecoderOutput;
+use crate::output::DecoderOutput;
 
 /// The memory per sensor pixel, rounded up: two copies of an RGB image with a quarter as many pixels.
 pub(crate) const BYTES_PER_PIXEL: u64 = 2;

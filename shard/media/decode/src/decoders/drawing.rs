@@ -4,8 +4,9 @@ use image::RgbImage;
 use omma_media::error::DecodeError;
 use omma_media::format::Format;
 
-use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::damaged;
+use crate::output::DecoderOutput;
+use crate::request::{DecodeRequest, area};
 
 /// The default length of the canvas's shorter side, in pixels. A request for fewer pixels is also rendered at this
 /// size, so that a page has the same pixels, and thus the same embedding, for all such requests.

@@ -11,8 +11,9 @@ use omma_media::error::DecodeError;
 use omma_media::format::Format;
 
 use crate::color::SrgbConversion;
-use crate::decode::{DecodeRequest, DecoderOutput, TRUNCATED, area, flatten_to_rgb};
 use crate::error::{damaged, unreadable};
+use crate::output::DecoderOutput;
+use crate::request::{DecodeRequest, TRUNCATED, area, flatten_to_rgb};
 
 /// The memory per pixel for libheif, its codecs, and our copy of the pixels. 8-bit 4:2:0 images need about half of it.
 const BYTES_PER_PIXEL: u64 = 14;

@@ -7,8 +7,9 @@ use omma_media::format::Format;
 use omma_media::metadata::parse_xmp;
 
 use crate::color::{SrgbConversion, cmyk_to_srgb};
-use crate::decode::{DecodeRequest, DecoderOutput, TRUNCATED, area, flatten_to_rgb};
 use crate::error::{damaged, unreadable};
+use crate::output::DecoderOutput;
+use crate::request::{DecodeRequest, TRUNCATED, area, flatten_to_rgb};
 
 /// The memory per pixel. The decoder keeps several planes of floats.
 const BYTES_PER_PIXEL: u64 = 40;

@@ -17,6 +17,7 @@ use hayro::hayro_syntax::{DecryptionError, LoadPdfError, Pdf};
 use hayro::kurbo::Rect;
 use omma_media::error::DecodeError;
 use omma_media::format::{Format, find_pdf_header};
+use omma_media::metadata::page_metadata;
 
 use self::annotations::{Annotation, visible_annotations};
 use self::collect::{PageGlyphs, collect_glyphs};
@@ -24,9 +25,9 @@ use self::glyph::UNMAPPED;
 use self::omissions::{Omission, find_omissions};
 use super::coverage::Coverage;
 use super::drawing::{document_output, estimate_parser_memory};
-use crate::decode::{DecodeRequest, DecoderOutput};
 use crate::error::damaged;
-use crate::metadata;
+use crate::output::DecoderOutput;
+use crate::request::DecodeRequest;
 
 fn open(file: &[u8]) -> Result<Pdf, DecodeError> {
     // The byte offsets in a PDF are relative to its header.
@@ -63,7 +64,7 @@ impl DecodeRequest<'_> {
         let mut output = decode_page(page, canvas, &title)?;
         output
             .metadata
-            .extend(metadata::page_metadata(self.page, pdf.pages().len() as u32));
+            .extend(page_metadata(self.page, pdf.pages().len() as u32));
         Ok(output)
     }
 }

@@ -15,6 +15,7 @@ use hayro::kurbo::Rect;
 use image::{DynamicImage, RgbaImage};
 use omma_media::error::DecodeError;
 use omma_media::format::Format;
+use omma_media::metadata::decode_text;
 use resvg::tiny_skia::{PathSegment, Pixmap, Transform};
 use resvg::usvg::{
     Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, ImageKind, Node, Options, Resolvers, Text,
@@ -25,9 +26,9 @@ use self::simplify::SimplifiedSvg;
 use super::coverage::Coverage;
 use super::drawing::{document_output, estimate_parser_memory};
 use super::library_log;
-use crate::decode::{DecodeRequest, DecoderOutput, flatten_to_rgb};
 use crate::error::{damaged, sanitize};
-use crate::metadata;
+use crate::output::DecoderOutput;
+use crate::request::{DecodeRequest, flatten_to_rgb};
 
 /// The maximum nesting depth of elements. Deeper nesting could overflow the stack.
 const MAX_DEPTH: u32 = 256;
@@ -66,7 +67,7 @@ impl DecodeRequest<'_> {
     pub(crate) fn decode_svg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         // Both the original and the simplified version are parsed.
         (self.reserve_memory)(2 * estimate_parser_memory(file))?;
-        let mut svg = SimplifiedSvg::from_xml(&metadata::decode_text(file))?;
+        let mut svg = SimplifiedSvg::from_xml(&decode_text(file))?;
         if str::from_utf8(file).is_err() {
             svg.warnings.insert(NOT_UTF8.to_owned());
         }

@@ -17,8 +17,8 @@ use super::jpeg::{DataEnd, Markers};
 use super::tiff_directory::{
     COMPRESSION, JPEG_COMPRESSION, OLD_JPEG_COMPRESSION, STRIP_BYTE_COUNTS, STRIP_OFFSETS, Tiff,
 };
-use crate::decode::{MAX_SIDE, TRUNCATED};
 use crate::error::damaged;
+use crate::request::{MAX_SIDE, TRUNCATED};
 
 mod fallback;
 mod pages;

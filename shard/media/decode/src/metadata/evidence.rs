@@ -13,8 +13,8 @@ use omma_resize::Pixels;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::digests;
-use crate::decode::DecoderOutput;
 use crate::decoders::jpeg::{self, Markers};
+use crate::output::DecoderOutput;
 
 /// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they
 /// differ.

@@ -1,11 +1,10 @@
 //! Parses Exif data, which has the structure of a TIFF (CIPA DC-008).
 
 use omma_media::metadata::{
-    FileMetadata, MAX_TEXT_BYTES, camera_name, decimal_degrees, description_metadata, from_entries, location_metadata,
-    parse_time, time_metadata,
+    FileMetadata, MAX_TEXT_BYTES, camera_name, decimal_degrees, decode_text, description_metadata, from_entries,
+    location_metadata, parse_time, time_metadata,
 };
 
-use super::decode_text;
 use super::evidence::IS_NATIVE_SIZE_ATTRIBUTE;
 use crate::decoders::raw::canon_directory;
 use crate::decoders::tiff_directory::{Directory, Tiff};

@@ -1,8 +1,6 @@
 //! Parses the IPTC record that press agencies, archives and Picasa write (IPTC IIM 4.2).
 
-use omma_media::metadata::{FileMetadata, description_metadata, parse_time, time_metadata};
-
-use super::decode_text;
+use omma_media::metadata::{FileMetadata, decode_text, description_metadata, parse_time, time_metadata};
 
 /// The byte that starts each data set, which is IPTC's term for one tagged value.
 pub(super) const TAG_MARKER: u8 = 0x1C;

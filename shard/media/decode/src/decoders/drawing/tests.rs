@@ -1,6 +1,7 @@
 use omma_media::error::DecodeError;
 
-use crate::decode::{DecodeRequest, DecodedImage};
+use crate::decode::DecodedImage;
+use crate::request::DecodeRequest;
 
 fn decode(file: &[u8], page: u32) -> Result<DecodedImage, DecodeError> {
     DecodeRequest {

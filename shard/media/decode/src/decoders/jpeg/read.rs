@@ -14,10 +14,9 @@ use omma_media::error::DecodeError;
 use omma_media::format::Format;
 
 use super::{JpegDecoder, Markers, restarts};
-use crate::decode::{
-    DecodeMode, DecodeRequest, DecoderOutput, Reduction, TRUNCATED, area, catch_panic, map_image_error,
-};
-use crate::error::damaged;
+use crate::error::{damaged, map_image_error};
+use crate::output::{DecoderOutput, Reduction};
+use crate::request::{DecodeMode, DecodeRequest, TRUNCATED, area, catch_panic};
 
 /// The memory per output pixel of a scaled decoding: three planes, three more for upsampled chroma, the RGB pixels, and
 /// a rotated copy.

@@ -2,8 +2,9 @@ use omma_media::error::DecodeError;
 use omma_test_support::documents::{pdf_from_objects, pdf_stream};
 
 use super::omissions::Omission;
-use crate::decode::{DecodeRequest, DecodedImage};
+use crate::decode::DecodedImage;
 use crate::decoders::drawing::MAX_TEXT_BYTES;
+use crate::request::DecodeRequest;
 
 const HELVETICA: &str = "/Subtype /Type1 /BaseFont /Helvetica";
 

@@ -1,4 +1,5 @@
-use crate::decode::{DecodeRequest, DecodedImage};
+use crate::decode::DecodedImage;
+use crate::request::DecodeRequest;
 
 const RED: [u8; 3] = [255, 0, 0];
 /// A GIF with one white pixel.
