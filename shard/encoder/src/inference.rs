@@ -8,5 +8,6 @@ pub(crate) mod device;
 pub(crate) mod embedding_output;
 pub(crate) mod gpu;
 pub(crate) mod graph;
+pub(crate) mod reference;
 pub(crate) mod runtime;
 pub(crate) mod session;

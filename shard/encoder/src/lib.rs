@@ -10,11 +10,11 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | `pipeline` | The queues and threads for decoding and inference, which tenants share fairly |
-//! | `decoder` | Requests to the media worker, for model inputs and thumbnails |
 //! | `inference` | ONNX Runtime sessions on CPUs and GPUs |
 //! | `text` | Text embeddings |
 //! | `model`, `loaded` | Reading a model's files, and holding its sessions |
-//! | `transformer` | Building ONNX graphs from safetensors checkpoints, and object detection |
+//! | `transformer` | Building ONNX graphs from safetensors checkpoints |
+//! | `objects` | Object detection |
 //! | `offload` | Running a model on another node |
 //! | `comparer` | Geometric verification of thumbnails, which also runs in a sandbox |
 //!
@@ -44,10 +44,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decoder::Decoder;
+use footprint::Footprint;
 use inference::runtime::{self, Runtime};
 use model::Model;
-use model::footprint::Footprint;
 use omma_cluster::embeddings::Embeddings;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
@@ -60,16 +59,18 @@ use omma_media::prepare::Options;
 use omma_media_worker as _;
 use omma_proto::v1::BoundingBox;
 use pipeline::budget::Budget;
+use pipeline::decoder::Decoder;
 use pipeline::{EncodeSpec, Pipeline, Workload};
 use tracing::Instrument;
 
 mod comparer;
-mod decoder;
 mod error;
+mod footprint;
 mod inference;
 mod loaded;
 mod metrics;
 mod model;
+mod objects;
 mod offload;
 mod os;
 mod pipeline;
@@ -86,6 +87,7 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
+pub use objects::ObjectSelector;
 pub use os::{exit_process, return_free_memory};
 pub use pipeline::budget::max_image_memory;
 pub use pipeline::fair_queue::Flow;
@@ -96,7 +98,6 @@ pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
 pub use pipeline::{EncodedImage, EncoderCounters};
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
-pub use transformer::detector::ObjectSelector;
 pub use transformer::{Precision, check_architecture};
 
 const DEFAULT_MAX_QUEUED_BYTES: usize = 16 * DEFAULT_MAX_IMAGE_BYTES;

@@ -3,12 +3,11 @@
 pub(crate) mod calibration;
 mod exporter_configs;
 pub(crate) mod files;
-pub(crate) mod footprint;
 pub(crate) mod integrity;
 pub(crate) mod layout;
 mod preprocessor_config;
 pub(crate) mod projection;
-mod weights;
+pub(crate) mod weights;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use super::transformer::{Modality, Transformer};
 use projection::Projection;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
-const BUILT_IN_GRAPH: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
+pub(crate) const BUILT_IN_GRAPH: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
 const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preprocessor_config.json");
 /// The name of the built-in model.
 pub const BUILT_IN_NAME: &str = "efficientnet-lite0";

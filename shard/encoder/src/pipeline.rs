@@ -17,6 +17,7 @@
 pub(crate) mod budget;
 pub(crate) mod capacity;
 mod decode;
+pub(crate) mod decoder;
 pub(crate) mod fair_queue;
 pub(crate) mod job_share;
 pub(crate) mod latest_start;
@@ -46,12 +47,12 @@ use tokio::sync::oneshot;
 
 use self::capacity::QueueCapacity;
 use self::decode::{PipelineState, spawn};
+use self::decoder::ModelInput;
 use self::latest_start::LatestStart;
 use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
-use super::decoder::ModelInput;
 use super::error::{BoxError, deadline_exceeded};
 use super::metrics::{IMAGES, IMAGES_OK};
 

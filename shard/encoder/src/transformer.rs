@@ -5,7 +5,7 @@
 //! detection.
 
 mod config;
-pub(crate) mod detector;
+mod detector;
 mod graph;
 mod layers;
 mod onnx;
@@ -123,4 +123,4 @@ impl Transformer {
 #[cfg(test)]
 mod cuda_kernels;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

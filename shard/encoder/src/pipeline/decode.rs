@@ -13,13 +13,13 @@ use omma_common::error::ApiError;
 use omma_media::prepare::Request;
 
 use super::budget::Budget;
+use super::decoder::{Decoder, ModelInput};
 use super::fair_queue::FairQueue;
 use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload, job_share};
 use crate::EncoderConfig;
-use crate::decoder::{Decoder, ModelInput};
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
 

@@ -19,10 +19,10 @@ use tokio::sync::oneshot;
 use super::EncodedImage;
 use super::capacity::Reservation;
 use super::decode::PipelineState;
+use super::decoder::ModelInput;
 use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
-use crate::decoder::ModelInput;
 use crate::error::deadline_exceeded;
 
 /// Specifies what to compute for an image.

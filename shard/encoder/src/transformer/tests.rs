@@ -14,11 +14,11 @@ use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
 use crate::{Device, Encoder, EncoderConfig, ModelSource};
 
-pub(super) fn fixtures() -> PathBuf {
+pub(crate) fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")
 }
 
-pub(super) fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
+pub(crate) fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
     let model = ModelSource::Directory(folder.to_owned());
     Encoder::start(EncoderConfig {
         model,
@@ -29,7 +29,7 @@ pub(super) fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiE
 }
 
 /// Copies a fixture model, and applies `change` to the bytes of `file`.
-pub(super) fn modified_copy(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
+pub(crate) fn modified_copy(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(fixtures().join(name)).unwrap().flatten() {
         std::fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();

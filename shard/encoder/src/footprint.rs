@@ -4,10 +4,10 @@ use std::path::Path;
 
 use omma_common::error::ApiError;
 
-use super::layout::{self, TextEncoderFiles};
-use super::{BUILT_IN_GRAPH, ModelSource, weights};
 use crate::error::unusable_model;
 use crate::loaded::allocate_cores;
+use crate::model::layout::{self, TextEncoderFiles};
+use crate::model::{BUILT_IN_GRAPH, ModelSource, weights};
 use crate::transformer::{Precision, Transformer};
 use crate::{Device, EncoderConfig};
 
