@@ -25,7 +25,7 @@ COPY . .
 RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=omma-target,target=/src/target,sharing=locked \
     cargo clean --release --locked --workspace \
-    && cargo build --release --locked -p omma-cli -p omma-shard-bin -p omma-coordinator \
+    && cargo build --release --locked -p omma-cli -p omma-shard-bin -p omma-coordinator-bin \
     && install -D -t /out target/release/omma target/release/omma-shard target/release/omma-coordinator
 # This mount must not be locked: Buildah 1.28 does not release all locks of the previous step, and would wait forever.
 RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry \

@@ -11,7 +11,7 @@ use omma_client::proto::Image;
 use omma_client::{Omma, ReadOptions};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_IDS;
-use omma_coordinator::{OriginalFile, OriginalVideo};
+use omma_desktop_routes::{OriginalFile, OriginalVideo};
 use omma_sync::originals::{self, VerifiedVideo, VideoVerifier};
 
 use crate::exit::{CliError, run_blocking};
@@ -48,7 +48,7 @@ impl OriginalsFolders {
     }
 }
 
-impl omma_coordinator::Originals for OriginalsFolders {
+impl omma_desktop_routes::Originals for OriginalsFolders {
     fn render(&self, collection: &str, image: &Image, size: u32) -> Result<Vec<u8>, String> {
         originals::render(self.folders(collection), image, size)
     }

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use clap::Parser;
 use omma_common::shutdown::Shutdown;
+use omma_coordinator::HttpServer;
 use omma_server::admin::{self, Admin, AdminError, Probes};
 use omma_server::rpc::InProcessChannel;
 use omma_server::telemetry::{Telemetry, TelemetryArgs};
@@ -182,9 +183,8 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
     };
     // A standalone coordinator has no shard node in its process, and serves no original files.
     let in_process = None;
-    let originals = None;
-    let activities = omma_coordinator::Activities::default();
-    run_coordinator(command.args, probes, in_process, originals, activities, http, shutdown).await
+    let http = http.map(|listener| omma_rest::server(listener, omma_desktop_routes::without_application()));
+    run_coordinator(command.args, probes, in_process, http, shutdown).await
 }
 
 /// Runs a shard node in this process until `shutdown`. The caller is responsible for the admin port. A coordinator in
@@ -207,15 +207,12 @@ pub(crate) async fn run_shard(
 }
 
 /// Runs a coordinator in this process until `shutdown`. The caller is responsible for the admin port. `in_process`
-/// connects to a shard node in the same process, and `http` is the listener for the REST API. `originals` lets the
-/// coordinator serve the original image files, which the cluster does not store. The web UI shows `activities`.
+/// connects to a shard node in the same process, and `http` serves the REST API.
 pub(crate) async fn run_coordinator(
     args: omma_coordinator::Args,
     probes: Probes,
     in_process: Option<InProcessChannel>,
-    originals: Option<std::sync::Arc<dyn omma_coordinator::Originals>>,
-    activities: omma_coordinator::Activities,
-    http: Option<TcpListener>,
+    http: Option<HttpServer>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
     let grpc = bind(&args.listen).await?;
@@ -225,8 +222,6 @@ pub(crate) async fn run_coordinator(
         omma_coordinator::Args {
             probes,
             in_process,
-            originals,
-            activities,
             ..args
         },
         shutdown,

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use omma_coordinator::{Activities, ActivityKind};
+use omma_desktop_routes::{Activities, ActivityKind};
 
 /// How often a bar's position is copied to the web UI.
 const MIRROR_INTERVAL: Duration = Duration::from_millis(250);

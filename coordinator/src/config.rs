@@ -4,7 +4,6 @@ mod quotas;
 
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::limits::{
@@ -17,8 +16,6 @@ use omma_server::security::{PeerTlsArgs, PublicTlsArgs};
 use omma_server::serve::ConnectionLimits;
 
 use self::quotas::QuotaArgs;
-use crate::activities::Activities;
-use crate::originals::Originals;
 
 /// The lowest allowed value of `--max-message-bytes`: an image of the default maximum size, plus 1 MiB for the rest of
 /// the message. Clients assume that they can send such an image. If its message exceeded the limit, gRPC would abort
@@ -80,12 +77,6 @@ pub struct Args {
     /// In-process connection to a shard node in the same process.
     #[arg(skip)]
     pub in_process: Option<InProcessChannel>,
-    /// Access to the original image files, if this process can read them.
-    #[arg(skip)]
-    pub originals: Option<Arc<dyn Originals>>,
-    /// The progress of other work in this process, which the web UI shows.
-    #[arg(skip)]
-    pub activities: Activities,
     /// The health probes that the admin port serves.
     #[arg(skip)]
     pub probes: Probes,
@@ -281,7 +272,6 @@ pub struct Limits {
     pub slow_query_ms: u64,
 }
 
-#[cfg(any(test, fuzzing))]
 impl Default for Limits {
     /// Returns the default values of the flags.
     fn default() -> Self {

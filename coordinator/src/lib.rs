@@ -1,5 +1,7 @@
 //! Omma's coordinator serves the public API: it validates requests, routes them to shard nodes, and merges the results.
-//! It is stateless, so any number of coordinators can serve one cluster, and each can stop at any time.
+//! It is stateless, so any number of coordinators can serve one cluster, and each can stop at any time. This crate owns
+//! the gRPC port, the RPC table with its authorization, and the execution of searches. It may use the protocol crates,
+//! the crates in `common`, and the libraries below it in `coordinator`. `omma-rest` builds on it, through [`LocalApi`].
 //!
 //! The modules are layered, without import cycles. `ARCHITECTURE.md` lists the layers.
 //!
@@ -20,7 +22,6 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
-mod activities;
 mod api;
 mod cluster_map;
 mod config;
@@ -28,12 +29,11 @@ mod context;
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
-mod http;
+mod local_api;
 mod log_format;
 mod metrics;
 mod node_client;
 mod node_latency;
-mod originals;
 mod probes;
 mod reads;
 mod router;
@@ -42,7 +42,7 @@ mod search;
 mod server;
 mod validate;
 
-pub use activities::{Activities, ActivityKind};
 pub use config::{AccessArgs, Args, HttpArgs, Limits};
-pub use originals::{OriginalFile, OriginalVideo, Originals};
-pub use server::run;
+pub use local_api::{LocalApi, RpcAccess, RpcService};
+pub use router::to_outcome_unknown;
+pub use server::{HttpPort, HttpServer, run};

@@ -34,7 +34,7 @@ pub(crate) fn is_slots_moved_error(error: &ApiError) -> bool {
 
 /// Converts the error of a retry whose earlier attempt had an unknown outcome. A transient error becomes
 /// `OUTCOME_UNKNOWN`, because the earlier attempt may have been applied.
-pub(crate) fn to_outcome_unknown(error: ApiError) -> ApiError {
+pub fn to_outcome_unknown(error: ApiError) -> ApiError {
     if is_transient(&error) {
         ApiError {
             reason: Reason::OutcomeUnknown,

@@ -11,8 +11,9 @@ use omma_common::shutdown::Shutdown;
 use omma_server::admin::{HealthSource, Probes};
 use omma_server::rpc::{RpcLayer, TracePolicy};
 use omma_server::security::{http_port_security, peer_dialer, public_port_security};
-use omma_server::serve::listen;
+use omma_server::serve::{Connection, listen};
 use tokio::net::TcpListener;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
@@ -22,10 +23,9 @@ use tower::{BoxError, ServiceBuilder, service_fn};
 use crate::access::{AdmissionLayer, Authenticator};
 use crate::api::{Api, RPC_TABLE, transport_errors};
 use crate::cluster_map::{ClusterCache, Recoveries};
-use crate::config::Args;
+use crate::config::{Args, HttpArgs};
 use crate::context::Coordinator;
-use crate::http::originals::OriginalSource;
-use crate::http::{self, Gateway};
+use crate::local_api::{LocalApi, RpcService};
 use crate::node_client::NodePool;
 
 /// The interval and timeout of pings to clients, which detect dead connections.
@@ -48,8 +48,30 @@ const MAX_HEADER_BYTES: u32 = 16 << 10;
 /// How long running requests may continue after shutdown begins.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves the public API until `shutdown` begins, and then gives running requests 10 s to complete. `http` is the
-/// listener for the REST API and the web UI.
+/// The server of the HTTP port. The coordinator gives the port the same TLS settings and limits as the gRPC port.
+pub struct HttpServer {
+    /// The bound port.
+    pub listener: TcpListener,
+    /// Serves the port until shutdown begins, and then finishes the running requests.
+    pub serve: Box<dyn FnOnce(HttpPort) -> BoxFuture<'static, ()> + Send>,
+}
+
+/// What an [`HttpServer`] gets from the coordinator.
+pub struct HttpPort {
+    /// The accepted connections.
+    pub connections: ReceiverStream<std::io::Result<Connection>>,
+    /// The API to which requests are forwarded.
+    pub api: LocalApi,
+    /// The hosts and origins to accept.
+    pub allowlist: HttpArgs,
+    /// The URL at which a client on this machine reaches the gRPC port.
+    pub grpc_endpoint: String,
+    /// Tells the server to stop.
+    pub shutdown: Shutdown,
+}
+
+/// Serves the public API until `shutdown` begins, and then gives running requests 10 s to complete. `http` serves
+/// the REST API and the web UI.
 ///
 /// Requests fail with `CLUSTER_FORMING` until a shard node has sent the cluster map (the cluster's topology and
 /// collections). The health status is `NOT_SERVING` until then, and whenever no shard node has responded for a while.
@@ -61,7 +83,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 #[inline(never)]
 pub fn run(
     grpc: TcpListener,
-    http: Option<TcpListener>,
+    http: Option<HttpServer>,
     args: Args,
     shutdown: Shutdown,
 ) -> BoxFuture<'static, Result<(), BoxError>> {
@@ -70,12 +92,12 @@ pub fn run(
 
 async fn run_until_shutdown(
     grpc: TcpListener,
-    http: Option<TcpListener>,
+    http: Option<HttpServer>,
     args: Args,
     shutdown: Shutdown,
 ) -> Result<(), BoxError> {
     let address = grpc.local_addr()?;
-    let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
+    let http_address = http.as_ref().map(|http| http.listener.local_addr()).transpose()?;
     let security = public_port_security(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
     let http_security = http_address
         .map(|address| http_port_security(&security, args.peer_tls.plaintext(), address))
@@ -108,40 +130,24 @@ async fn run_until_shutdown(
         })
         .map_response(move |response| transport_errors::rewrite(response, max_bytes));
 
-    let http = http.zip(http_security).map(|(listener, security)| {
-        let mut gateway = Gateway::new(
-            layers.service(routes.clone()),
-            max_bytes,
-            coordinator.limiters.clone(),
-            coordinator.authenticator.clone(),
-        );
-        gateway.activities = args.activities.clone();
-        gateway.original_source = args
-            .originals
-            .clone()
-            .map(|originals| OriginalSource::new(originals, coordinator.cluster.watch()));
-        // The web UI shows this gRPC endpoint in example commands, which the user runs on the server's machine.
-        let local_address = if address.ip().is_unspecified() {
-            SocketAddr::from(([127, 0, 0, 1], address.port()))
-        } else {
-            address
-        };
-        let endpoint = format!("{}://{local_address}", args.public_tls.scheme());
-        let web_ui_config = http::WebUiConfig {
-            endpoint,
-            cluster_map: coordinator.cluster.watch(),
-            hides_image_hosts: args.access.requires_credentials(),
-        };
-        let incoming = listen(listener, security, connections);
-        http::serve(
-            incoming,
-            &RPC_TABLE.routes,
-            gateway,
-            args.http_allowlist.clone(),
-            web_ui_config,
-            shutdown.clone(),
-        )
-    });
+    let http = http
+        .zip(http_security)
+        .map(|(HttpServer { listener, serve }, security)| {
+            // The web UI shows this gRPC endpoint in example commands, which the user runs on the server's machine.
+            let local_address = if address.ip().is_unspecified() {
+                SocketAddr::from(([127, 0, 0, 1], address.port()))
+            } else {
+                address
+            };
+            let service = RpcService::new(layers.service(routes.clone()));
+            serve(HttpPort {
+                connections: listen(listener, security, connections),
+                api: LocalApi::new(service, &coordinator),
+                allowlist: args.http_allowlist.clone(),
+                grpc_endpoint: format!("{}://{local_address}", args.public_tls.scheme()),
+                shutdown: shutdown.clone(),
+            })
+        });
 
     let mut server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))

@@ -17,7 +17,7 @@ pub(crate) use lock::UpgradeLock;
 use omma_client::Omma;
 use omma_client::proto::{Field, JobState};
 use omma_common::models::{self, SIGLIP2};
-use omma_coordinator::ActivityKind;
+use omma_desktop_routes::ActivityKind;
 pub(crate) use plan::{UpgradeArgs, UpgradeState};
 
 use crate::commands::model::no_cache_error;

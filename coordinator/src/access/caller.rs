@@ -254,7 +254,7 @@ impl Caller {
 /// Identifies a client for per-client limits. It is a hash of the first of these that is known: the caller's tenant,
 /// its namespace, its name, and the network address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct ClientId(pub(crate) u64);
+pub struct ClientId(pub u64);
 
 impl ClientId {
     pub(crate) fn new(caller: &Caller, address: Option<SocketAddr>) -> Self {

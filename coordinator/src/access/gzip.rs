@@ -10,16 +10,18 @@ const MAX_RATIO: usize = 1032;
 
 /// Returns the uncompressed size from the gzip trailer. Returns 0 if Deflate cannot expand this input to that size.
 /// The request then passes the size limit and fails in [`inflate`], so it is reported as corrupt, not as too large.
-pub(crate) fn declared_size(compressed: &[u8]) -> usize {
+pub fn declared_size(compressed: &[u8]) -> usize {
     let size = compressed
         .last_chunk()
         .map_or(0, |size| u32::from_le_bytes(*size) as usize);
     if size / MAX_RATIO <= compressed.len() { size } else { 0 }
 }
 
-/// Decompresses at most [`declared_size`] bytes, and appends them to `output`. Fails unless the input is exactly one
-/// gzip member of that size.
-pub(crate) fn inflate(compressed: &[u8], mut output: Vec<u8>) -> Result<Vec<u8>, ApiError> {
+/// Decompresses at most [`declared_size`] bytes, and appends them to `output`.
+///
+/// # Errors
+/// Fails unless the input is exactly one gzip member of that size.
+pub fn inflate(compressed: &[u8], mut output: Vec<u8>) -> Result<Vec<u8>, ApiError> {
     let start = output.len();
     let mut decoder = flate2::bufread::GzDecoder::new(compressed);
     output.resize(start + declared_size(compressed), 0);

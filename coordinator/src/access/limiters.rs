@@ -33,11 +33,6 @@ const MAX_DELAYED_REJECTIONS: usize = 8_192;
 const SCHEDULER_PERMITS_PER_CORE: u32 = 8;
 const MAX_CONCURRENT_TRAININGS: usize = 2;
 const MAX_QUEUED_TRAININGS: usize = 64;
-const MAX_CONCURRENT_RENDERS: usize = 2;
-const MAX_QUEUED_RENDERS: usize = 16;
-const MAX_CONCURRENT_VIDEO_OPENS: usize = 8;
-const MAX_QUEUED_VIDEO_OPENS: usize = 64;
-const MAX_CONCURRENT_DOWNLOADS: usize = 128;
 
 /// The semaphores, quotas and throttles of a coordinator.
 #[derive(Debug)]
@@ -53,13 +48,6 @@ pub(crate) struct Limiters {
     /// Requests that train on embeddings: they learn a linear projection from labels, or lay images out on a 2D map.
     /// Each uses a core for seconds, and hundreds of megabytes.
     pub(crate) training: FairSemaphore,
-    /// Requests that verify or render an original image file. Each holds the whole file in memory.
-    pub(crate) renders: FairSemaphore,
-    /// Requests that open a video for playback. The first one hashes the whole file, which is slow but uses little
-    /// memory.
-    pub(crate) video_opens: FairSemaphore,
-    /// Downloads of original files. Each keeps a file open until it ends, or its connection reaches the maximum age.
-    pub(crate) downloads: Arc<FairQuota>,
     /// Requests that upload a weight matrix or read all cluster metadata. Each client can run one at a time.
     large_transfers: ClientSemaphores,
     /// The field permits for read requests. See [`super::messages`].
@@ -83,9 +71,6 @@ impl Limiters {
             rejections: RejectionThrottle::default(),
             scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
-            renders: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_RENDERS),
-            video_opens: FairSemaphore::new(MAX_CONCURRENT_VIDEO_OPENS, MAX_QUEUED_VIDEO_OPENS),
-            downloads: FairQuota::new(MAX_CONCURRENT_DOWNLOADS),
             large_transfers: ClientSemaphores::new(1),
             read_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),
             write_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),

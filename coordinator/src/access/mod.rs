@@ -7,7 +7,7 @@
 
 mod audit;
 mod caller;
-pub(crate) mod gzip;
+pub mod gzip;
 mod jwt;
 pub mod keys;
 mod layer;
@@ -27,11 +27,12 @@ use omma_common::tls::Reloadable;
 use tonic::codegen::http::HeaderMap;
 
 pub(crate) use audit::{AuditEvent, CANCELLED, may_have_taken_effect};
-pub use caller::Role;
-pub(crate) use caller::{Caller, ClientId};
+pub(crate) use caller::Caller;
+pub use caller::{ClientId, Role};
 pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
 pub(crate) use limiters::{Limiters, RequestMemory, out_of_memory};
-pub(crate) use namespace::{Namespace, REST_ROUTE_HEADER, Restrict};
+pub use namespace::REST_ROUTE_HEADER;
+pub(crate) use namespace::{Namespace, Restrict};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
 pub(crate) use scheduler::WorkKind;

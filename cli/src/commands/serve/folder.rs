@@ -14,7 +14,7 @@ use omma_client::Omma;
 use omma_client::proto::Collection;
 use omma_common::ids::check_collection_name;
 use omma_common::shutdown::Shutdown;
-use omma_coordinator::{Activities, ActivityKind};
+use omma_desktop_routes::{Activities, ActivityKind};
 use omma_sync::{Event, Observer, Options, PruneMode, parse_pattern};
 use tokio::sync::Notify;
 

@@ -17,7 +17,7 @@ pub(crate) use args::ServeArgs;
 use folder::ServedFolder;
 use futures::future::OptionFuture;
 use omma_common::shutdown::{self, Shutdown};
-use omma_coordinator::Activities;
+use omma_desktop_routes::Activities;
 use omma_server::admin::{self, Admin, Probes};
 use omma_server::rpc::InProcessChannel;
 use readiness::wait_until_ready;
@@ -154,13 +154,12 @@ async fn run_servers(
         Some(endpoints.channel.clone()),
         shard_shutdown,
     );
+    let routes = omma_desktop_routes::with_application(originals, activities);
     let coordinator = run_coordinator(
         args.coordinator_args(),
         coordinator_probes,
         Some(endpoints.channel),
-        Some(originals),
-        activities,
-        endpoints.http,
+        endpoints.http.map(|listener| omma_rest::server(listener, routes)),
         coordinator_shutdown.clone(),
     );
     let foreground = async {

@@ -2,7 +2,7 @@
 //!
 //! An RPC belongs here only if it reads images through `GroupReader` alone, and [`super::writes`] checks what it
 //! changes. A route belongs here only if it returns nothing but the response of its RPC. That excludes the routes that
-//! serve original files, which are looked up in folders that all namespaces share.
+//! an application adds, because they may serve data that all namespaces share, such as files on disk.
 
 use omma_common::error::ApiError;
 use tonic::codegen::http::Request;
@@ -11,7 +11,7 @@ use super::Namespace;
 
 /// The header in which the REST gateway passes the path template of its route. A gRPC client that sets it gains
 /// nothing, because the RPC must be allowed too.
-pub(crate) const REST_ROUTE_HEADER: &str = "omma-rest-route";
+pub const REST_ROUTE_HEADER: &str = "omma-rest-route";
 
 const RPCS: &[&str] = &[
     "/omma.v1.CollectionService/GetAlias",

@@ -20,7 +20,7 @@ mod writes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::NAMESPACE_DELIMITER;
 
-pub(crate) use self::allowlist::REST_ROUTE_HEADER;
+pub use self::allowlist::REST_ROUTE_HEADER;
 pub(crate) use self::reads::{NamespaceView, Restrict};
 
 const MAX_NAME_BYTES: usize = 128;

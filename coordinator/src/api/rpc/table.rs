@@ -1,20 +1,16 @@
-//! The types and the builder of the RPC table. The name, service and documentation of each RPC are looked up in the
-//! protobuf descriptors, by the request type of its handler.
+//! The types and the builder of the RPC table. The name and service of each RPC are looked up in the protobuf
+//! descriptors, by the request type of its handler.
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::http::{Method, Request, Response};
+use axum::http::{Request, Response};
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_proto::codec::CheckedCodec;
 use prost::{Message, Name};
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tonic::server::Grpc;
 use tower::service_fn;
 
@@ -26,20 +22,18 @@ use super::unary::{self, RpcInfo, ScopeFn};
 use crate::access::Role;
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::http::{Endpoint, Route};
 
 /// Serves one RPC: decodes the HTTP request, runs the handler, and encodes the response.
 pub(crate) type ServeFn =
     dyn Fn(Api, RpcInfo, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
 
 /// A request or response message of the public API.
-pub(crate) trait ApiMessage: Message + Name + Default + JsonSchema + 'static {}
-impl<M: Message + Name + Default + JsonSchema + 'static> ApiMessage for M {}
+pub(crate) trait ApiMessage: Message + Name + Default + 'static {}
+impl<M: Message + Name + Default + 'static> ApiMessage for M {}
 
-/// All RPCs and their REST routes.
+/// All RPCs of the public API.
 pub(crate) struct RpcTable {
     pub(crate) entries: Vec<RpcEntry>,
-    pub(crate) routes: Vec<Route>,
     descriptors: Vec<FileDescriptorProto>,
 }
 
@@ -67,12 +61,9 @@ impl RpcEntry {
     }
 }
 
-/// Adds roles and REST routes to the RPC that was added last.
-pub(crate) struct RpcEntryBuilder<'a, Req, Res> {
+/// Changes the RPC that was added last.
+pub(crate) struct RpcEntryBuilder<'a> {
     table: &'a mut RpcTable,
-    /// The gRPC path and the documentation of the RPC.
-    path_and_docs: (&'static str, &'static str),
-    messages: PhantomData<(Req, Res)>,
 }
 
 impl RpcTable {
@@ -82,7 +73,6 @@ impl RpcTable {
             .file;
         Self {
             entries: Vec::new(),
-            routes: Vec::new(),
             descriptors,
         }
     }
@@ -101,12 +91,12 @@ impl RpcTable {
         role: Role,
         handler: fn(Context, Req) -> Fut,
         scope: ScopeFn<Req>,
-    ) -> RpcEntryBuilder<'_, Req, Res>
+    ) -> RpcEntryBuilder<'_>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         let serve = serve_unary(scope, handler);
-        self.add(
+        self.add::<Req>(
             role,
             serve,
             #[cfg(any(test, fuzzing))]
@@ -120,14 +110,14 @@ impl RpcTable {
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
         scope: ScopeFn<Req>,
-    ) -> RpcEntryBuilder<'_, Req, Res>
+    ) -> RpcEntryBuilder<'_>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         let serve = serve_unary(scope, move |context, message| {
             unary::in_collection(context, message, scope, handler)
         });
-        self.add(
+        self.add::<Req>(
             role,
             serve,
             #[cfg(any(test, fuzzing))]
@@ -141,11 +131,11 @@ impl RpcTable {
         role: Role,
         handler: fn(Context, Req) -> Fut,
         scope: ScopeFn<Req>,
-    ) -> RpcEntryBuilder<'_, Req, Res>
+    ) -> RpcEntryBuilder<'_>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        self.add(
+        self.add::<Req>(
             role,
             serve_unary(scope, move |context, message| {
                 idempotency::replay_or_run(context, message, handler)
@@ -161,12 +151,12 @@ impl RpcTable {
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
         scope: ScopeFn<Req>,
-    ) -> RpcEntryBuilder<'_, Req, Res>
+    ) -> RpcEntryBuilder<'_>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         let run_handler = move |context, message| unary::in_collection(context, message, scope, handler);
-        self.add(
+        self.add::<Req>(
             role,
             serve_unary(scope, move |context, message| {
                 idempotency::replay_or_run(context, message, run_handler)
@@ -177,20 +167,19 @@ impl RpcTable {
     }
 
     /// Adds an RPC with a custom `serve` function, such as a streaming RPC.
-    pub(crate) fn add<Req: Name, Res>(
+    pub(crate) fn add<Req: Name>(
         &mut self,
         role: Role,
         serve: Box<ServeFn>,
         #[cfg(any(test, fuzzing))] fuzz: fuzz_support::Handler,
-    ) -> RpcEntryBuilder<'_, Req, Res> {
-        let (path, comment) = self
+    ) -> RpcEntryBuilder<'_> {
+        let path = self
             .descriptors
             .iter()
-            .find_map(|file| find_method(file, &Req::full_name()))
+            .find_map(|file| find_path(file, &Req::full_name()))
             .unwrap_or_default();
         // Leaking is fine, because the table is built once and lives as long as the process.
         let path: &str = path.leak();
-        let comment: &str = comment.leak();
 
         let rpc_info = RpcInfo {
             name: Req::NAME.trim_end_matches("Request"),
@@ -204,15 +193,11 @@ impl RpcTable {
             #[cfg(any(test, fuzzing))]
             fuzz,
         });
-        RpcEntryBuilder {
-            table: self,
-            path_and_docs: (path, comment),
-            messages: PhantomData,
-        }
+        RpcEntryBuilder { table: self }
     }
 }
 
-impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
+impl RpcEntryBuilder<'_> {
     /// Marks an admin RPC that is sent very often, such as status polling or file uploads. The audit log and the
     /// scheduler treat it as a read.
     pub(crate) fn treat_as_read(self) -> Self {
@@ -228,26 +213,6 @@ impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
             entry.roles.push(role);
         }
         self
-    }
-
-    /// Adds a REST route with a custom endpoint.
-    pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
-        let is_read = self.table.entries.last().is_some_and(|entry| entry.info.is_read);
-        self.table
-            .routes
-            .push(Route::new::<Req>(method, path, self.path_and_docs, is_read, endpoint));
-        self
-    }
-
-    /// Adds a REST route that maps JSON directly to the RPC's messages. Each path parameter sets the field of that
-    /// name.
-    pub(crate) fn json_route(self, method: Method, path: &'static str) -> Self
-    where
-        Req: DeserializeOwned,
-        Res: Serialize,
-    {
-        let endpoint = Endpoint::from_rpc::<Req, Res>(&method);
-        self.route(method, path, endpoint)
     }
 }
 
@@ -273,31 +238,12 @@ pub(crate) fn grpc_server<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<C
     grpc.max_decoding_message_size(api.0.limits.max_message_bytes)
 }
 
-/// Returns the gRPC path and the documentation of the RPC in `file` that takes `request_type`.
-fn find_method(file: &FileDescriptorProto, request_type: &str) -> Option<(String, String)> {
-    let (service_index, service, method_index, method) =
-        (0..).zip(&file.service).find_map(|(service_index, service)| {
-            // In descriptors, fully qualified type names start with a dot.
-            let (method_index, method) = (0..)
-                .zip(&service.method)
-                .find(|(_, method)| method.input_type().strip_prefix('.') == Some(request_type))?;
-            Some((service_index, service, method_index, method))
-        })?;
-
-    // A descriptor stores each comment under a path of field numbers and list indexes that leads to the commented item.
-    // 6 and 2 are the field numbers of `FileDescriptorProto.service` and `ServiceDescriptorProto.method`.
-    let location = file
-        .source_code_info
-        .iter()
-        .flat_map(|info| &info.location)
-        .find(|location| location.path == [6, service_index, 2, method_index]);
-    let lines: Vec<_> = location
-        .iter()
-        .flat_map(|location| location.leading_comments().lines())
-        .map(str::trim)
-        .collect();
-    Some((
-        format!("/{}.{}/{}", file.package(), service.name(), method.name()),
-        lines.join(" "),
-    ))
+/// Returns the gRPC path of the RPC in `file` that takes `request_type`.
+fn find_path(file: &FileDescriptorProto, request_type: &str) -> Option<String> {
+    file.service.iter().find_map(|service| {
+        // In descriptors, fully qualified type names start with a dot.
+        let mut methods = service.method.iter();
+        let method = methods.find(|method| method.input_type().strip_prefix('.') == Some(request_type))?;
+        Some(format!("/{}.{}/{}", file.package(), service.name(), method.name()))
+    })
 }

@@ -329,17 +329,14 @@ impl EventStream {
 }
 
 /// Adds the `FollowEvents` RPC, whose handler checks access for every page.
-pub(crate) fn add_stream(
-    table: &mut RpcTable,
-    role: Role,
-) -> RpcEntryBuilder<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
+pub(crate) fn add_stream(table: &mut RpcTable, role: Role) -> RpcEntryBuilder<'_> {
     let serve: Box<ServeFn> = Box::new(|api, rpc, request| {
         let mut grpc = grpc_server(&api);
         let service =
             service_fn(move |request| -> BoxFuture<'static, _> { Box::pin(follow(api.clone(), rpc, request)) });
         Box::pin(async move { grpc.server_streaming(service, request).await })
     });
-    table.add(
+    table.add::<pb::FollowEventsRequest>(
         role,
         serve,
         #[cfg(any(test, fuzzing))]
