@@ -13,7 +13,7 @@ const ACCEPTED_FORMATS: &str =
     "left, top, width and height as fractions of the image size, in an object, a list or a comma-separated string";
 
 /// A bounding box, written as a JSON object, a list of four numbers, or a comma-separated string for query strings.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct JsonBox(pub(super) BoundingBox);
 
 #[derive(Deserialize)]

@@ -9,7 +9,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// A facet, written as a JSON object or as the name of its attribute.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(super) struct JsonFacet(pub(super) Facet);
 
 impl JsonFacet {

@@ -3,6 +3,8 @@
 //! A query's target is the image, embedding or text to search with. A field holds one model's embeddings of the
 //! stored images. Regions are parts of an image that have their own embeddings.
 
+mod options;
+
 use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
@@ -14,6 +16,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use self::options::query_options;
 use super::boxes::JsonBox;
 use super::endpoint::{BodyKind, Endpoint, schema_properties};
 use super::facets::JsonFacet;
@@ -23,11 +26,13 @@ use super::json_input::{self, Input};
 use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, check_json_complexity, repeated_parameter_error};
 use super::response::RestResult;
 
-/// A search query. Set one of `image`, `embedding`, `image_id`, `text` and `targets`, or `keywords`, or both.
-#[derive(Debug, Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-#[schemars(rename = "Query")]
-struct JsonQuery {
+query_options! {
+    /// A search query. Set one of `image`, `embedding`, `image_id`, `text` and `targets`, or `keywords`, or both.
+    #[derive(Debug, Default, Deserialize, JsonSchema)]
+    #[serde(deny_unknown_fields, default)]
+    #[schemars(rename = "Query")]
+    struct JsonQuery;
+
     #[schemars(with = "Option<json::Base64>")]
     image: Option<String>,
     embedding: Option<Vec<f32>>,
@@ -46,33 +51,33 @@ struct JsonQuery {
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTOR_FIELDS>")]
     fields: Vec<WeightedField>,
     /// The number of hits: 1 to 1000, default 10.
-    k: u32,
+    k: u32 => k,
     /// Returns only images that match this filter.
-    filter: Option<pb::Filter>,
+    filter: Option<pb::Filter> => filter,
     /// The minimum score of a hit: -1 to 1.
-    min_score: Option<f32>,
+    min_score: Option<f32> => min_score,
     /// The minimum relevance of a hit: 0 to 1. Use 0.5 to get only good matches.
-    min_relevance: Option<f32>,
+    min_relevance: Option<f32> => min_relevance,
     /// Trades latency for recall, as a multiple of the default search depth: 0.1 to 100.
-    accuracy: Option<f32>,
+    accuracy: Option<f32> => accuracy,
     /// How much hits should differ from each other: 0 to 1.
-    diversity: Option<f32>,
+    diversity: Option<f32> => diversity,
     /// The weight of keyword matches in hybrid search: 0 to 100, default 1.
-    text_weight: Option<f32>,
+    text_weight: Option<f32> => text_weight,
     /// Turns a date in the query text, such as "in March 2022", into a filter on the capture time (`taken`).
-    parse_dates: bool,
+    parse_dates: bool => parse_dates,
     /// The attribute to group by. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
     /// The maximum number of hits per group: 1 to 1000, default 1.
     group_size: u32,
     /// Returns only the best hit of each duplicate group.
-    collapse_duplicates: bool,
+    collapse_duplicates: bool => collapse_duplicates,
     /// Merges neighboring video frames into one hit, whose `moment` has their start and end.
-    moments: bool,
+    moments: bool => moments,
     /// Includes hidden duplicates.
-    include_hidden: bool,
+    include_hidden: bool => include_hidden,
     /// Compares only whole images, even if the collection has regions.
-    without_regions: bool,
+    without_regions: bool => without_regions,
     /// Detects objects in the query image, and also returns the hits for each of them. Implied by any object option.
     objects: bool,
     /// The field whose detector and labels to use. Defaults to the newest field of detected objects.
@@ -85,13 +90,13 @@ struct JsonQuery {
     /// The maximum number of objects to search for: 1 to 16, default 8.
     max_objects: Option<u32>,
     /// Searches as if the image `image_id` had never been indexed. Used to measure recall.
-    treat_as_unseen: bool,
+    treat_as_unseen: bool => treat_as_unseen,
     /// Up to 8 boosts, which raise or lower hits by their attributes.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOOSTS>")]
-    boosts: Vec<pb::Boost>,
+    boosts: Vec<pb::Boost> => boosts,
     /// Returns the size of the result set: the best hits, up to `max_total`. With this option, `facets` or `order_by`,
     /// `min_relevance` defaults to 0.5 in a calibrated semantic search.
-    include_total: bool,
+    include_total: bool => include_total,
     /// Up to 16 facets of the result set. An attribute's name stands for its 10 most frequent values.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_SEARCH_FACETS>")]
     facets: Vec<JsonFacet>,
@@ -100,7 +105,7 @@ struct JsonQuery {
     /// The maximum size of the result set: 1 to 10,000, default 1000.
     max_total: Option<u32>,
     /// Returns the parts of each hit's score, and the work of each step.
-    explain: bool,
+    explain: bool => explain,
     /// Returns the attributes of the hits.
     include_attributes: bool,
     /// Returns only these attributes of the hits: up to 64.
@@ -113,7 +118,7 @@ struct JsonQuery {
 }
 
 /// A field to search, with its weight in the ranking.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct WeightedField {
     name: String,
@@ -180,10 +185,6 @@ fn parse_order_by(text: &str) -> pb::OrderBy {
     }
 }
 
-fn non_empty_or<T>(list: Vec<T>, default: Vec<T>) -> Vec<T> {
-    if list.is_empty() { default } else { list }
-}
-
 /// Returns the schema of the search routes' query parameters.
 fn parameter_schema(generator: &mut SchemaGenerator) -> Schema {
     let mut schemas = schema_properties(JsonQuery::json_schema(generator));
@@ -192,7 +193,7 @@ fn parameter_schema(generator: &mut SchemaGenerator) -> Schema {
 }
 
 /// One target of a multi-target query. Set exactly one of `image`, `embedding`, `image_id` and `text`.
-#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[derive(Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "WeightedTarget")]
 struct JsonTarget {
@@ -249,56 +250,9 @@ impl JsonQuery {
         })
     }
 
-    /// Fills the unset options of this query from `defaults`.
-    fn with_defaults(self, defaults: Self) -> Self {
-        Self {
-            image: self.image.or(defaults.image),
-            embedding: self.embedding.or(defaults.embedding),
-            image_id: self.image_id.or(defaults.image_id),
-            text: self.text.or(defaults.text),
-            r#box: self.r#box.or(defaults.r#box),
-            without_regions: self.without_regions || defaults.without_regions,
-            treat_as_unseen: self.treat_as_unseen || defaults.treat_as_unseen,
-            objects: self.objects || defaults.objects,
-            object_field: self.object_field.or(defaults.object_field),
-            object_labels: non_empty_or(self.object_labels, defaults.object_labels),
-            min_object_score: self.min_object_score.or(defaults.min_object_score),
-            max_objects: self.max_objects.or(defaults.max_objects),
-            targets: self.targets,
-            keywords: self.keywords.or(defaults.keywords),
-            fields: non_empty_or(self.fields, defaults.fields),
-            k: if self.k == 0 { defaults.k } else { self.k },
-            filter: self.filter.or(defaults.filter),
-            min_score: self.min_score.or(defaults.min_score),
-            min_relevance: self.min_relevance.or(defaults.min_relevance),
-            accuracy: self.accuracy.or(defaults.accuracy),
-            diversity: self.diversity.or(defaults.diversity),
-            text_weight: self.text_weight.or(defaults.text_weight),
-            parse_dates: self.parse_dates || defaults.parse_dates,
-            group_by: self.group_by.or(defaults.group_by),
-            group_size: if self.group_size == 0 {
-                defaults.group_size
-            } else {
-                self.group_size
-            },
-            collapse_duplicates: self.collapse_duplicates || defaults.collapse_duplicates,
-            moments: self.moments || defaults.moments,
-            include_hidden: self.include_hidden || defaults.include_hidden,
-            boosts: non_empty_or(self.boosts, defaults.boosts),
-            include_total: self.include_total || defaults.include_total,
-            facets: non_empty_or(self.facets, defaults.facets),
-            order_by: self.order_by.or(defaults.order_by),
-            max_total: self.max_total.or(defaults.max_total),
-            explain: self.explain || defaults.explain,
-            include_attributes: self.include_attributes || defaults.include_attributes,
-            attribute_names: non_empty_or(self.attribute_names, defaults.attribute_names),
-            include_thumbnail: self.include_thumbnail || defaults.include_thumbnail,
-            page_token: self.page_token.or(defaults.page_token),
-        }
-    }
-
     /// Converts the query to its protobuf form. `path` is the prefix of field paths in errors, such as `queries[0].`.
-    fn into_proto(self, path: &str) -> Result<pb::Query, ApiError> {
+    fn into_proto(mut self, path: &str) -> Result<pb::Query, ApiError> {
+        let plain_options = self.take_plain_options();
         if self.page_token.is_some_and(|token| !token.is_empty()) {
             return Err(ApiError::invalid_field(
                 format!("{path}page_token"),
@@ -345,29 +299,14 @@ impl JsonQuery {
             target,
             targets,
             fields: fields.collect(),
-            k: self.k,
-            min_score: self.min_score,
-            min_relevance: self.min_relevance,
-            accuracy: self.accuracy,
-            diversity: self.diversity,
-            text_weight: self.text_weight,
-            parse_dates: self.parse_dates,
-            filter: self.filter,
             group_by,
-            collapse_duplicates: self.collapse_duplicates,
-            moments: self.moments,
-            include_hidden: self.include_hidden,
             r#box: self.r#box.map(|json_box| json_box.0),
-            without_regions: self.without_regions,
-            treat_as_unseen: self.treat_as_unseen,
             keywords: self.keywords.unwrap_or_default(),
-            boosts: self.boosts,
-            include_total: self.include_total,
             facets: self.facets.into_iter().map(|facet| facet.0).collect(),
             order_by: self.order_by.as_deref().map(parse_order_by),
             max_total: self.max_total.unwrap_or_default(),
-            explain: self.explain,
             objects: detects_objects.then(|| Box::new(objects)),
+            ..plain_options
         })
     }
 }
