@@ -6,16 +6,18 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
+use omma_desktop::{demo, serve};
+use omma_terminal::Context;
+use omma_terminal::args::GlobalArgs;
+use omma_terminal::exit::{CliError, EXIT_CODES};
+use omma_terminal::output::{Output, print_line};
+use omma_terminal::secret_urls::without_secrets;
 
-use crate::args::GlobalArgs;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, duplicates, embed, erase, get, index, jobs, keys, learn, list,
-    model, python, recommend, search, serve, status, subscription, update,
+    alias, certs, cluster, collection, delete, duplicates, embed, erase, get, index, jobs, keys, learn, list, model,
+    python, recommend, runtime_library, search, status, subscription, update,
 };
-use crate::exit::{CliError, EXIT_CODES};
-use crate::output::{Output, print_line};
-use crate::secret_urls::without_secrets;
-use crate::{backup, demo, eval, help, processes, runtime_library};
+use crate::{backup, eval, help};
 
 /// Omma is an image search engine. Search by text, by example image, or by part of an image.
 #[derive(Debug, Parser)]
@@ -233,7 +235,7 @@ pub(crate) enum Command {
     ///
     /// The node stores no data and does not take part in Raft. It downloads the models from the cluster, needs no open
     /// port, and can be stopped at any time.
-    Encoder(Box<processes::EncoderCommand>),
+    Encoder(Box<omma_processes::EncoderCommand>),
 }
 
 /// Flags that are passed on to a server.
@@ -281,9 +283,9 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Certs(args) => certs::run(&context, args),
         Command::Completions { shell } => print_line(&completions(shell)),
         Command::RuntimeLibrary => runtime_library::run(context.output).await,
-        Command::Shard(forwarded) => processes::shard_command(forwarded.flags).await,
-        Command::Encoder(command) => processes::encoder_command(*command).await,
-        Command::Coordinator(forwarded) => processes::coordinator_command(forwarded.flags).await,
+        Command::Shard(forwarded) => omma_processes::shard_command(forwarded.flags).await,
+        Command::Encoder(command) => omma_processes::encoder_command(*command).await,
+        Command::Coordinator(forwarded) => omma_processes::coordinator_command(forwarded.flags).await,
     }
 }
 
@@ -294,10 +296,10 @@ fn completions(shell: Shell) -> String {
     // can complete those flags, too.
     let mut command = Cli::command()
         .mut_subcommand("shard", |_| {
-            hide_client_flags(processes::ShardCommand::command().name("shard"))
+            hide_client_flags(omma_processes::ShardCommand::command().name("shard"))
         })
         .mut_subcommand("coordinator", |_| {
-            hide_client_flags(processes::CoordinatorCommand::command().name("coordinator"))
+            hide_client_flags(omma_processes::CoordinatorCommand::command().name("coordinator"))
         });
     clap_complete::generate(shell, &mut command, "omma", &mut script);
     String::from_utf8_lossy(&script).into_owned()

@@ -2,33 +2,17 @@
 
 #![forbid(unsafe_code)]
 
-mod args;
 mod backup;
-mod browser;
 mod command_line;
 mod commands;
-mod demo;
 mod eval;
-mod exit;
 mod help;
-mod hub;
-mod job_progress;
-mod json;
-mod model_upgrade;
-mod model_upload;
-mod originals;
-mod output;
-mod processes;
-mod progress;
-mod runtime_library;
-mod samples;
-mod secret_urls;
+mod paths;
 mod sheet;
-mod table;
 
 use command_line::{Cli, Command};
-use omma_cli_common::{causes, http_client, store, text};
 use omma_media_worker as _;
+use omma_terminal::exit;
 
 fn main() -> ! {
     let exit_code = run_command();

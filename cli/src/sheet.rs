@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-
-use crate::exit::CliError;
+use omma_terminal::exit::CliError;
 
 /// One hit on the page: a JPEG thumbnail with its caption and score.
 #[derive(Debug, Clone)]

@@ -7,11 +7,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use omma_cli_common::store::Store;
 use omma_client::proto::{BeginBackupResponse, Collection};
 use omma_client::{ClientError, Omma};
 use omma_common::backup::check_not_restoring;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
+use omma_terminal::progress;
 use tokio::time::{Instant, sleep};
 
 use super::index::{PackIndex, Reuse};
@@ -21,10 +25,6 @@ use super::manifest::{self, BackupManifest, CollectionManifest, FORMAT_VERSION, 
 use super::pack::{ImageSetDigest, PackChecker};
 use super::packer::{self, Packer};
 use super::read::{self, GroupCopier};
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::progress;
-use crate::store::Store;
 
 /// The maximum time that a backup waits for slot moves to finish.
 const SLOT_MOVE_TIMEOUT: Duration = Duration::from_secs(3600);

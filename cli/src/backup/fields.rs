@@ -12,11 +12,11 @@ use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::Reason;
 use omma_common::models::{is_detector, is_ocr_model, recommended, strip_uncropped_suffix, supports_vector_space};
 use omma_common::source;
+use omma_models::upload;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 
 use super::manifest::collection_or_empty;
-use crate::exit::CliError;
-use crate::model_upload;
-use crate::output::print_note;
 
 /// Returns a copy of `metadata` in which each model has the name that it has in this cluster.
 ///
@@ -107,7 +107,7 @@ async fn resolve_recognition_model(
 
     if !without_models
         && !cluster_models.iter().any(is_suitable)
-        && let Some(uploaded_model) = model_upload::upload_if_cached(omma, name, name).await?
+        && let Some(uploaded_model) = upload::upload_if_cached(omma, name, name).await?
     {
         cluster_models.push(uploaded_model);
     }
@@ -129,7 +129,7 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
     let name = &field.model;
     let vector_space = field.vector_space.clone().unwrap_or_default();
     let space_id = &vector_space.id;
-    let reason = match model_upload::upload_if_cached(omma, name, strip_uncropped_suffix(space_id)).await? {
+    let reason = match upload::upload_if_cached(omma, name, strip_uncropped_suffix(space_id)).await? {
         Some(model) if supports_vector_space(&model, &vector_space) => return Ok(model),
         Some(wrong_model) => {
             // The cluster reports a model's vector space only after the upload. This model has the wrong vector space,

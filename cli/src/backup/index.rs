@@ -6,16 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
+use omma_cli_common::store::Store;
 use omma_common::backup::ImageDigest;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 
 use super::layout::{BackupId, PackName, collection_folder};
 use super::manifest::{self, CollectionManifest};
 use super::pack::{self, PackChecker};
 use super::repository::describe_damage;
 use super::{locks, repack};
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::store::Store;
 
 const CONCURRENT_READS: usize = 4;
 

@@ -13,15 +13,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use omma_cli_common::store::Store;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::layout::{BackupId, LOCKS};
 use super::manifest::{self, OLDEST_FORMAT_VERSION};
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::store::Store;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// A lock that has not been renewed for this long belongs to a command that was killed.

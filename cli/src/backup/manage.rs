@@ -4,6 +4,11 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use omma_cli_common::store::{AccessMode, Store};
+use omma_cli_common::text::{format_count, format_size, format_thousands};
+use omma_terminal::exit::CliError;
+use omma_terminal::output::{Output, print_note};
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
 use super::layout::BackupId;
@@ -11,11 +16,6 @@ use super::pack::PackChecker;
 use super::prune::{self, Removal, Retention};
 use super::summary::describe_incomplete_prune;
 use super::{locks, repository, verify};
-use crate::exit::CliError;
-use crate::output::{Output, print_note};
-use crate::store::{AccessMode, Store};
-use crate::table::{Column, Table};
-use crate::text::{format_count, format_size, format_thousands};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RepositoryCommand {

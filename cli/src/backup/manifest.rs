@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use omma_cli_common::store::Store;
 use omma_client::proto::{BackupMetadata, Collection};
+use omma_terminal::exit::CliError;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::layout::PackName;
 use super::selection::Selection;
-use crate::exit::CliError;
-use crate::store::Store;
 
 /// The version of the backup format. Version 6 adds collection settings, and the tombstones of absent images.
 pub(super) const FORMAT_VERSION: u32 = 6;

@@ -33,15 +33,14 @@ use create::NewBackup;
 use layout::BackupId;
 use locks::Lock;
 use manage::{RepositoryCommand, parse_keep};
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::store::AccessMode;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use pack::PackChecker;
 use prune::Retention;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use summary::Summary;
-
-use crate::args::CollectionArg;
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::store::AccessMode;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]

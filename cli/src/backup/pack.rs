@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
+use omma_cli_common::store::Store;
+use omma_cli_common::text::hex;
 use omma_common::backup::{ImageDigest, image_digest};
+use omma_terminal::exit::CliError;
 use parking_lot::Mutex;
 
 use super::layout::{BackupId, PackName};
-use crate::exit::CliError;
-use crate::store::Store;
-use crate::text::hex;
 
 const MAGIC: &[u8; 8] = b"ommabak\x03";
 /// A pack is closed as soon as it has this many bytes. It is small enough to upload with one request.

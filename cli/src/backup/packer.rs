@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use omma_cli_common::store::Store;
+use omma_terminal::exit::CliError;
 use parking_lot::Mutex;
 
 use super::index::Address;
@@ -9,8 +11,6 @@ use super::layout::{BackupId, PackName};
 use super::manifest::PackRef;
 use super::pack::{PackBuilder, Record};
 use super::selection::Selection;
-use crate::exit::CliError;
-use crate::store::Store;
 
 /// Writes the packs of one collection in one backup or prune.
 pub(super) struct Packer<'a> {

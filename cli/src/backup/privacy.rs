@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use omma_cli_common::store::StoreLocation;
+use omma_terminal::output::print_note;
 use rustix::fs::Mode;
 
 use super::layout::{COLLECTIONS, LOCKS, MANIFESTS};
-use crate::output::print_note;
-use crate::store::StoreLocation;
 
 const GROUP_AND_OTHERS: u32 = 0o077;
 

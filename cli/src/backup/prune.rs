@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use omma_cli_common::store::{ObjectInfo, Store};
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 
 use super::layout::{self, BackupId, COLLECTIONS};
 use super::locks::{self, LOCK_TIMEOUT, Lock};
 use super::manifest::{BackupManifest, Origin};
 use super::pack::PackChecker;
 use super::{repository, rewrite, verify};
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::store::{ObjectInfo, Store};
 
 const CONCURRENT_DELETIONS: usize = 4;
 

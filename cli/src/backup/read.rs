@@ -9,13 +9,13 @@ use omma_client::proto::{
     BackupImage, BeginBackupResponse, Collection, GroupBackup, ReadBackupRequest, ReadBackupResponse,
 };
 use omma_common::backup::{ImageDigest, MAX_KEYS_PER_READ};
+use omma_terminal::exit::CliError;
 use prost::Message;
 
 use super::index::{Address, PackIndex};
 use super::manifest::{GroupSnapshot, collection_or_empty};
 use super::pack::{ImageSetDigest, Record};
 use super::packer::Packer;
-use crate::exit::CliError;
 
 /// The backup of one shard group.
 pub(super) struct CopiedGroup {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use omma_cli_common::store::{AccessMode, Store, StoreLocation};
+use omma_terminal::exit::CliError;
+
 use super::layout::{BackupId, MANIFESTS};
 use super::manifest::{self, BackupManifest, CollectionManifest};
 use super::pack::corruption_error;
-use crate::exit::CliError;
-use crate::store::{AccessMode, Store, StoreLocation};
 
 /// The finished backups of a repository.
 #[derive(Debug, Default)]

@@ -8,8 +8,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::store::{AccessMode, Store};
+use omma_cli_common::text::{format_count, format_thousands};
 use omma_client::Omma;
 use omma_common::backup::unfinished_restore;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use serde_json::json;
 
 use super::layout::BackupId;
@@ -18,11 +23,6 @@ use super::repository::{self, Catalog};
 use super::summary::Summary;
 use super::target::{self, Target};
 use super::{fields, locks, send};
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::store::{AccessMode, Store};
-use crate::text::{format_count, format_thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {

@@ -9,6 +9,9 @@
 
 use std::collections::BTreeMap;
 
+use omma_cli_common::store::Store;
+use omma_terminal::exit::CliError;
+use omma_terminal::progress;
 use serde_json::{Map, Value, json};
 
 use super::index::Address;
@@ -18,9 +21,6 @@ use super::manifest::{self, BackupManifest, PackRef};
 use super::pack::{self, Record, TARGET_PACK_BYTES};
 use super::packer::{self, Packer};
 use super::repository::{self, describe_damage};
-use crate::exit::CliError;
-use crate::progress;
-use crate::store::Store;
 
 /// The size of the old packs whose images are sorted into new packs together, in memory.
 const BATCH_BYTES: usize = 8 * TARGET_PACK_BYTES;

@@ -4,18 +4,18 @@
 
 use futures::{TryStreamExt, stream};
 use indicatif::ProgressBar;
+use omma_cli_common::store::Store;
 use omma_client::Omma;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributesValue, BackupImage, Collection};
 use omma_cluster::schema::built_in;
 use omma_common::error::Reason;
+use omma_terminal::exit::CliError;
+use omma_terminal::progress;
 use prost::Message;
 
 use super::manifest::CollectionManifest;
 use super::pack::{self, ImageSetDigest, Record};
-use crate::exit::CliError;
-use crate::progress;
-use crate::store::Store;
 
 const MAX_BATCH_IMAGES: usize = 256;
 const INITIAL_BATCH_BYTES: usize = 4 << 20;

@@ -1,13 +1,13 @@
 //! The result of `omma backup` and `omma restore`.
 
+use omma_cli_common::store::StoreLocation;
+use omma_cli_common::text::{format_count, format_size};
 use serde_json::json;
 
 use super::create::FinishedBackup;
 use super::layout::BackupId;
 use super::manifest::CollectionManifest;
 use super::prune::Pruning;
-use crate::store::StoreLocation;
-use crate::text::{format_count, format_size};
 
 /// The most backups that the text output names.
 const MAX_NAMED_BACKUPS: usize = 10;

@@ -1,15 +1,15 @@
 //! Decides whether a backup may be restored under a collection name, and whether that continues an earlier restore.
 
+use omma_cli_common::text::format_count;
 use omma_client::Omma;
 use omma_client::proto::Collection;
 use omma_cluster::schema;
 use omma_common::backup::unfinished_restore;
 use omma_common::error::Reason;
+use omma_terminal::exit::CliError;
 
 use super::layout::BackupId;
 use super::manifest::CollectionManifest;
-use crate::exit::CliError;
-use crate::text::format_count;
 
 /// What a restore finds under its collection name.
 #[derive(Debug, PartialEq)]

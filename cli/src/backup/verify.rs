@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use omma_cli_common::store::Store;
+use omma_terminal::exit::CliError;
+use omma_terminal::progress;
+
 use super::layout::{BackupId, PackName};
 use super::manifest::BackupManifest;
 use super::pack::{ImageSetDigest, PackChecker};
 use super::repository::{self, describe_damage};
 use super::selection::Selection;
-use crate::exit::CliError;
-use crate::progress;
-use crate::store::Store;
 
 /// The error messages of each backup. An intact backup has none.
 pub(super) type Findings = BTreeMap<BackupId, Vec<String>>;

@@ -1,12 +1,11 @@
 //! `omma alias`: manages collection aliases.
 
 use clap::Subcommand;
+use omma_cli_common::flags::RequiredCollectionArg;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
-
-use super::Context;
-use crate::args::RequiredCollectionArg;
-use crate::exit::CliError;
-use crate::table::{Column, Table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AliasCommand {

@@ -8,10 +8,9 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use omma_server::tls::PeerRole;
 use omma_server::tls::issue::{CertificateAuthority, IssueError};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
-
-use super::Context;
-use crate::exit::CliError;
 
 const CA_LIFETIME_DAYS: u64 = 3650;
 /// The Unix file mode for private keys.
@@ -126,7 +125,7 @@ mod tests {
     use omma_server::tls::PeerTls;
 
     use super::*;
-    use crate::output::Output;
+    use omma_terminal::output::Output;
 
     #[test]
     fn servers_accept_the_files_and_the_ca_is_reused() {

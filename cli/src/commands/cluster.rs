@@ -8,18 +8,18 @@ mod recover;
 use std::time::Duration;
 
 use clap::Subcommand;
+use omma_cli_common::text::{duration_from_proto, format_count, format_duration, format_thousands};
 use omma_client::Omma;
 use omma_client::proto::{GetClusterStatusResponse, Move, NodeState, SlotMove};
 use omma_common::ids::METADATA_GROUP;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::json;
+use omma_terminal::output::print_note;
+use omma_terminal::table::{Column, Table};
 use serde_json::{Value, json};
 
-use super::Context;
 use super::status::node_address;
-use crate::exit::CliError;
-use crate::json;
-use crate::output::print_note;
-use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_count, format_duration, format_thousands};
 
 /// Interval between two status requests while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,16 +1,17 @@
 //! `omma delete`: deletes images.
 
 use clap::Args;
+use omma_cli_common::flags::RequiredCollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::proto::{Filter, JobState};
 use omma_client::{Omma, filter};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress;
 use serde_json::json;
 
+use super::missing_counts;
 use super::nothing_found::{print_attribute_hint, required_attributes};
-use super::{Context, missing_counts};
-use crate::args::RequiredCollectionArg;
-use crate::exit::CliError;
-use crate::job_progress;
-use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {

@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::EmbedInput;
 use omma_sync::{ImageSizeLimits, scale_to_fit};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
-
-use super::Context;
-use crate::args::CollectionArg;
-use crate::exit::CliError;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("input").required(true))]
@@ -54,7 +53,7 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         .embedding
         .ok_or_else(|| CliError::Usage(format!("{field} does not know any of these words")))?;
     if !result.unknown_words.is_empty() {
-        crate::output::print_note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
+        omma_terminal::output::print_note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
     }
 
     let render_json = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use omma_cli_common::text::format_count;
 use omma_client::proto::{Collection, GetErasureResponse, NodeErasure};
 use omma_client::{ClientError, Omma, ReadOptions};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use serde_json::json;
 
-use super::Context;
 use super::cluster::poll_until_done;
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::text::format_count;
 
 /// What to tell a user after a purge.
 pub(super) const ERASURE_NOTE: &str =

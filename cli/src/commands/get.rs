@@ -3,19 +3,19 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
 use omma_client::ReadOptions;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{Consistency, Image};
 use omma_common::file_attributes::{Attributes, FILE_DIGEST, FRAME_MAC};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use serde_json::json;
 
-use super::Context;
 use super::hit_table::format_object;
 use super::image_cells::{computed_values, file_cells, format_time};
 use super::search::consistency_parser;
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::output::print_note;
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {

@@ -2,10 +2,10 @@
 
 use omma_client::proto::{BoundingBox, Hit, TextMatch};
 use omma_common::boxes;
+use omma_terminal::table::{Column, Table};
 
 use super::image_cells::{file_cells, file_columns, format_attributes};
 use super::moments;
-use crate::table::{Column, Table};
 
 /// Renders the hits, omitting the columns for which no hit has a value.
 pub(super) fn hit_table(hits: &[Hit]) -> String {

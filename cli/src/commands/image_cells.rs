@@ -1,13 +1,12 @@
 //! Formats an image's attributes and file metadata for tables. `omma get` and `--json` show the exact values.
 
+use omma_cli_common::text::format_size;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeValue, Image};
 use omma_cluster::schema::built_in;
 use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE};
+use omma_terminal::table::Column;
 use prost_types::Timestamp;
-
-use crate::table::Column;
-use crate::text::format_size;
 
 /// The file attributes that [`file_cells`] shows.
 pub(super) const FILE_CELL_ATTRIBUTES: [&str; 4] = [TAKEN_ATTRIBUTE, "width", "height", "bytes"];

@@ -1,11 +1,11 @@
 //! Prints stored images as a table.
 
 use omma_client::proto::{Image, ImageOrder};
+use omma_terminal::table::{Column, Table};
 
 use super::image_cells::{
     FILE_CELL_ATTRIBUTES, computed_values, file_cells, file_columns, format_attributes, format_time, format_value,
 };
-use crate::table::{Column, Table};
 
 /// Renders the images with the sort key of `order`, omitting the columns for which no image has a value.
 pub(super) fn image_table(images: &[Image], order: &ImageOrder) -> String {

@@ -4,18 +4,17 @@
 //! new model's embedding, for every image that is already stored.
 
 use clap::{Args, Subcommand};
+use omma_cli_common::text::format_thousands;
 use omma_client::Omma;
 use omma_client::proto::{Job, JobKind, JobState};
-use serde_json::json;
-
-use super::Context;
-use crate::exit::CliError;
-use crate::job_progress::{
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress::{
     describe_failure, describe_job_result, follow_job, format_throughput, format_time_left, stall_reason,
 };
-use crate::json;
-use crate::table::{Column, Table};
-use crate::text::format_thousands;
+use omma_terminal::json;
+use omma_terminal::table::{Column, Table};
+use serde_json::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct JobsArgs {

@@ -5,10 +5,9 @@ use std::time::{Duration, SystemTime};
 use clap::Subcommand;
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
-
-use super::Context;
-use crate::exit::CliError;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysCommand {

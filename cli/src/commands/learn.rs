@@ -7,18 +7,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::proto::{LearnProjectionRequest, LearnProjectionResponse, LearningMethod, Quality};
 use omma_common::limits::MAX_LABELS;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress::{describe_job_result, follow_job};
+use omma_terminal::output::print_note;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
-use super::Context;
-use crate::args::CollectionArg;
 use crate::eval::read_labels;
-use crate::exit::CliError;
-use crate::job_progress::{describe_job_result, follow_job};
-use crate::output::print_note;
-use crate::table::{Column, Table};
-use crate::text::format_count;
 
 /// The response's `job_id` if no field was added, so that no job has to compute projected embeddings.
 const NO_JOB: u64 = 0;

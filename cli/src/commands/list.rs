@@ -1,21 +1,22 @@
 //! `omma list` and `omma count`: list or count the images that match a filter.
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, OrderBy, Period, ValueCount};
 use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
 use super::image_table::image_table;
+use super::missing_counts;
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::search::parse_order_by;
-use super::{Context, missing_counts};
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::originals::{PathSeparator, print_paths};
-use crate::output::print_note;
-use crate::table::{Column, Table};
+use crate::paths::{PathSeparator, print_paths};
 
 /// The maximum number of distinct values that the server returns per attribute.
 const MAX_FACET_VALUES: u32 = 1000;

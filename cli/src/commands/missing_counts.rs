@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::output::print_note;
-use crate::text::format_count;
+use omma_cli_common::text::format_count;
+use omma_terminal::output::print_note;
 
 /// Returns one warning for each entry of `missing_counts`, which maps a field to the number of images that lack it.
 pub(super) fn warnings(missing_counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {

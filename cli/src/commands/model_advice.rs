@@ -4,9 +4,8 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Field, FieldState, Hit, Query, SearchResponse};
 use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_common::models::ADD_TEXT_MODEL_HINT;
+use omma_desktop::UpgradeLock;
 use omma_encoder::BUILT_IN_NAME;
-
-use crate::model_upgrade::UpgradeLock;
 
 /// The model that [`ADD_TEXT_MODEL_HINT`] recommends. The names of its variants have this prefix.
 const BETTER_MODEL: &str = "siglip2";

@@ -13,12 +13,11 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
 use omma_media::prepare::CropMode;
+use omma_models::runtime_library;
 use omma_resize::{Pixels, encode_jpeg};
+use omma_terminal::Context;
+use omma_terminal::exit::{CliError, run_blocking};
 use serde_json::json;
-
-use super::Context;
-use crate::exit::{CliError, run_blocking};
-use crate::runtime_library;
 
 const BENCHMARK_DURATION: Duration = Duration::from_secs(3);
 const IMAGE_WIDTH: u32 = 640;
@@ -48,7 +47,7 @@ pub(crate) struct TestArgs {
 pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliError> {
     let runtime_library = Some(runtime_library::locate(args.onnxruntime).await?);
     if let Some(model) = &args.model {
-        super::model::fetch_if_recommended(model).await?;
+        omma_models::fetch::fetch_if_recommended(model).await?;
     }
 
     let model = args.model.map(ModelSource::resolve).unwrap_or_default();

@@ -6,9 +6,8 @@ use omma_client::proto::{Hit, Moment, Query, SearchResponse};
 use omma_common::file_attributes::Attributes;
 use omma_common::frames::{SECOND, VIDEO};
 use omma_common::ids::parse_frame_id;
+use omma_terminal::output::print_note;
 use prost_types::Timestamp;
-
-use crate::output::print_note;
 
 /// Formats a moment as in "cam2.mp4, 1:34–1:58", or for a camera as in "door, 2024-05-01 14:03:10–14:03:25 UTC".
 pub(super) fn describe(moment: &Moment) -> String {

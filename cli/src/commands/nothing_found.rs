@@ -1,5 +1,6 @@
 //! Explains an empty result by running a few diagnostic queries.
 
+use omma_cli_common::text::describe_type;
 use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
@@ -7,10 +8,8 @@ use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
 use omma_cluster::schema::Schema;
 use omma_proto::v1::query::Target;
-
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::text::describe_type;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 
 /// The lower end of the range of scores.
 const LOWEST_SCORE: f32 = -1.0;

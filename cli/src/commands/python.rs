@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Args;
-
-use crate::args::GlobalArgs;
-use crate::exit::CliError;
+use omma_terminal::args::GlobalArgs;
+use omma_terminal::exit::CliError;
 
 const INTERPRETER: &str = "python3";
 /// Keeps Python from importing modules from the working directory.

@@ -82,7 +82,7 @@ fn check_file(path: &Path, kind: PathKind) -> Result<(), String> {
         )),
         PathKind::Missing if is_url(path) => Err(format!(
             "{} is a URL: download the image first, or use --id if it is already indexed",
-            crate::http_client::without_password(&path.to_string_lossy())
+            omma_cli_common::http_client::without_password(&path.to_string_lossy())
         )),
         PathKind::Missing => Err(format!(
             "cannot find the file {name}: check the path, use --id for a stored image, or --text to search for the name"

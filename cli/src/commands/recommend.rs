@@ -5,17 +5,17 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::filter;
 use omma_client::proto::{Filter, RecommendRequest, RecommendResponse};
 use omma_common::limits::{DEFAULT_K, MAX_K};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
 
-use super::Context;
 use super::hit_table::hit_table;
 use super::search::{PageArgs, float_in_range};
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecommendArgs {

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::DecimalBytes;
+use omma_cli_common::text::{duration_from_proto, format_duration, format_thousands, hex};
 use omma_client::Omma;
 use omma_client::proto::{
     ClusterHealth, GetClusterStatusResponse, GroupStatus, HealthState, ModelStatus, NodeState, NodeStatus, ReplicaRole,
@@ -17,13 +18,12 @@ use omma_client::proto::{
 };
 use omma_common::ids::METADATA_GROUP;
 use omma_common::models::name_in_cluster;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::json;
+use omma_terminal::table::{Column, Table};
 
-use super::Context;
 use super::collection::show;
-use crate::exit::CliError;
-use crate::json;
-use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_duration, format_thousands, hex};
 
 /// The maximum number of collections to show.
 const MAX_COLLECTIONS: usize = 20;

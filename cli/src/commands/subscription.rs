@@ -11,19 +11,19 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use omma_cli_common::flags::parse_timeout;
+use omma_cli_common::flags::{CollectionArg, RequiredCollectionArg};
+use omma_cli_common::text::{duration_from_proto, format_retention};
 use omma_client::filter;
 use omma_client::proto::filter::Condition;
 use omma_client::proto::{BoundingBox, CreateSubscriptionRequest, Filter, Subscription};
 use omma_sync::{ImageSizeLimits, scale_to_fit};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
 use self::follow::{FollowArgs, follow};
-use super::Context;
 use super::search::{float_in_range, parse_box};
-use crate::args::{CollectionArg, RequiredCollectionArg};
-use crate::exit::CliError;
-use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_retention};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {

@@ -1,19 +1,20 @@
 //! `omma update`: sets and removes attributes.
 
 use clap::{ArgGroup, Args};
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::{format_count, sanitize_for_terminal};
 use omma_client::attributes::{parse_timestamp, string, timestamp};
 use omma_client::proto::{AttributeUpdate, AttributeValue, Filter, JobState, UpdateMatchingImagesRequest, WriteEffect};
 use omma_client::{Omma, attribute_update, filter};
 use omma_common::file_attributes;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress;
+use omma_terminal::output::print_note;
 use serde_json::json;
 
+use super::missing_counts;
 use super::nothing_found::{print_attribute_hint, required_attributes};
-use super::{Context, missing_counts};
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::job_progress;
-use crate::output::print_note;
-use crate::text::{format_count, sanitize_for_terminal};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("images").required(true))]
@@ -102,7 +103,7 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
             Ok(_) => updated_count += 1,
             Err(error) => {
                 print_note(sanitize_for_terminal(&format!("failed: {}: {error}", outcome.id)));
-                failures.push(json!({ "id": outcome.id, "error": crate::json::error_object(&error) }));
+                failures.push(json!({ "id": outcome.id, "error": omma_terminal::json::error_object(&error) }));
             }
         }
     }

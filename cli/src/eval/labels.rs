@@ -3,17 +3,17 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 
+use omma_cli_common::text::format_count;
 use omma_client::proto::Image;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::{ListOptions, Omma};
 use omma_common::filter::exists;
 use omma_common::limits::MAX_IDS;
 use omma_sync::read_column;
+use omma_terminal::exit::{CliError, run_blocking};
+use omma_terminal::output::print_note;
 
 use super::measure::Labels;
-use crate::exit::{CliError, run_blocking};
-use crate::output::print_note;
-use crate::text::format_count;
 
 /// The default names of the class column, in order of preference.
 const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];

@@ -17,17 +17,17 @@ use clap::Args;
 pub(crate) use labels::read_labels;
 use measure::Labels;
 use models::FieldCombination;
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::format_count;
 use omma_common::limits::MAX_K;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use report::{render_json, render_table};
 use run::{Variant, VariantResult};
 use serde_json::json;
 
-use crate::args::CollectionArg;
-use crate::commands::Context;
 use crate::commands::search::float_in_range;
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::text::format_count;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]

@@ -1,10 +1,10 @@
 //! Selects the models and model combinations to evaluate. A collection stores each model's embeddings in a field.
 
+use omma_cli_common::text::format_thousands;
 use omma_client::proto::{Collection, FieldState, WeightedField};
 use omma_cluster::schema::{FieldView, Schema};
 
 use crate::commands::search::parse_weighted_field;
-use crate::text::format_thousands;
 
 /// One or more weighted fields that are searched together.
 #[derive(Debug, Clone, PartialEq)]

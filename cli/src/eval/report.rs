@@ -4,11 +4,11 @@
 //! embeddings that were transformed by a projection that `omma learn` has trained on labeled images.
 
 use omma_client::proto::WeightedField;
+use omma_terminal::table::{Column, Table};
 use serde_json::{Map, Value, json};
 
 use super::measure::RankingMetrics;
 use super::run::{QueryResult, Variant, VariantResult};
-use crate::table::{Column, Table};
 
 const TRAINING_SET_WARNING: &str = "This field was learned from labels, so its metrics are inflated on its training \
     images.\nEvaluate it on other images, or run `omma learn --dry-run`, which uses a held-out set.";

@@ -7,11 +7,11 @@ use omma_client::proto::{Query, WeightedField};
 use omma_client::{ClientError, Omma, ReadOptions, SearchOptions, query};
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
+use omma_terminal::exit::CliError;
+use omma_terminal::progress;
 
 use super::measure::{Labels, MetricsByClass, RankingMetrics, score_ranking};
 use super::models;
-use crate::exit::CliError;
-use crate::progress;
 
 const QUERIES_PER_REQUEST: usize = 4;
 const CONCURRENT_REQUESTS: usize = 4;

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use omma_client::ReadOptions;
+use omma_terminal::exit::CliError;
 
 use super::measure::Labels;
 use super::run::{QueryResult, Variant, VariantResult};
-use crate::exit::CliError;
 use crate::sheet::{ContactSheet, Query, Row, Tile};
 
 const MAX_HITS_PER_QUERY: usize = 10;

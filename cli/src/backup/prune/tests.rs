@@ -1,6 +1,7 @@
 use std::fs::File;
 use std::time::SystemTime;
 
+use omma_cli_common::store::AccessMode;
 use omma_client::proto::{BackupMetadata, Collection};
 use tempfile::TempDir;
 
@@ -10,7 +11,6 @@ use crate::backup::index::{PackIndex, Reuse};
 use crate::backup::manifest::{self, CollectionManifest, FORMAT_VERSION};
 use crate::backup::pack::Record;
 use crate::backup::packer::{self, Packer};
-use crate::store::AccessMode;
 
 fn id(year: u32) -> BackupId {
     format!("{year:04}-01-01T000000.000000Z").parse().unwrap()

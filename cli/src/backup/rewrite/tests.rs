@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
+use omma_cli_common::store::AccessMode;
 use omma_client::proto::{BackupMetadata, Collection};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -15,7 +16,6 @@ use crate::backup::layout::COLLECTIONS;
 use crate::backup::manifest::{CollectionManifest, FORMAT_VERSION};
 use crate::backup::pack::{ImageSetDigest, PackChecker};
 use crate::backup::prune::{self, Retention};
-use crate::store::AccessMode;
 
 const NAME: &str = "a";
 

@@ -1,15 +1,14 @@
 //! `omma cluster recover`: recovery from quorum loss.
 
+use omma_cli_common::text::format_thousands;
 use omma_client::Omma;
 use omma_client::proto::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction, RecoveryState};
 use omma_common::ids::METADATA_GROUP;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
-
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::table::{Column, Table};
-use crate::text::format_thousands;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArgs {

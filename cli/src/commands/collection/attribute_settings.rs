@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use omma_client::CollectionChanges;
 use omma_client::proto::{AttributeDeclaration, AttributeType, Collection};
-
-use crate::exit::CliError;
-use crate::json;
+use omma_terminal::exit::CliError;
+use omma_terminal::json;
 
 /// The number of synonym sets that the description of a collection lists.
 const MAX_SHOWN_SYNONYMS: usize = 5;

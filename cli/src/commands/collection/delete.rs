@@ -1,16 +1,16 @@
 //! `omma collection delete`: deletes a collection after confirmation.
 
 use clap::Args;
+use omma_cli_common::flags::RequiredCollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::Omma;
 use omma_sync::Observer;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
 
 use super::deleted::format_time;
-use crate::args::RequiredCollectionArg;
-use crate::commands::Context;
 use crate::commands::erase::ERASURE_NOTE;
-use crate::exit::CliError;
-use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {

@@ -1,19 +1,19 @@
 //! The commands for deleted collections: `omma collection list --deleted`, `undelete` and `purge`.
 
 use clap::Args;
+use omma_cli_common::flags::RequiredCollectionArg;
+use omma_cli_common::text::{format_size, format_thousands};
 use omma_client::Omma;
 use omma_client::proto::DeletedCollection;
 use omma_common::error::Reason;
 use omma_sync::Observer;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::table::{Column, Table};
 use prost_types::Timestamp;
 use serde_json::json;
 
-use crate::args::RequiredCollectionArg;
-use crate::commands::Context;
 use crate::commands::erase::ERASURE_NOTE;
-use crate::exit::CliError;
-use crate::table::{Column, Table};
-use crate::text::{format_size, format_thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct UndeleteArgs {

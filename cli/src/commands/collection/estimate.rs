@@ -1,8 +1,7 @@
 //! Estimates how long a newly added model will take to embed the existing images of a collection.
 
+use omma_cli_common::text::format_count;
 use omma_client::proto::GetClusterStatusResponse;
-
-use crate::text::format_count;
 
 /// If the estimate is at least this long, the message suggests ways to speed up the backfill.
 const SLOW_BACKFILL_SECONDS: f64 = 3600.0;

@@ -14,6 +14,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::flags::{CollectionArg, RequiredCollectionArg};
 use omma_client::Omma;
 use omma_client::proto::{
     Collection, Field, MapSettings, MislabeledSettings, ObjectSettings, OcrSettings, TagSettings, VectorSpace,
@@ -22,18 +23,17 @@ use omma_cluster::schema::Schema;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
 use omma_common::models::{is_embedding_model, name_in_cluster, uncropped_space};
+use omma_models::hub::ocr;
+use omma_models::upload::{self, MODEL_HELP};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress::{describe_job_result, follow_job};
+use omma_terminal::output::print_note;
 use serde_json::json;
 
 use super::show::describe_collection;
 use super::{estimate, query_sample};
-use crate::args::{CollectionArg, RequiredCollectionArg};
-use crate::commands::Context;
 use crate::commands::search::float_in_range;
-use crate::exit::CliError;
-use crate::hub::ocr;
-use crate::job_progress::{describe_job_result, follow_job};
-use crate::model_upload::{self, MODEL_HELP};
-use crate::output::print_note;
 
 #[derive(Debug, Args)]
 pub(crate) struct AddModelArgs {
@@ -149,7 +149,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         print_note(ocr::LANGUAGE_NOTE);
     }
 
-    let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
+    let model = upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
     let query_sample = query_sample::read(args.query_sample.as_deref(), model.vector_space.as_ref())?;
     let objects = object_settings(&args.labels, args.min_score);
     if !is_embedding_model(&model) || objects.is_some() {

@@ -23,17 +23,16 @@ use std::time::Duration;
 use attribute_settings::AttributeSettingsArgs;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand};
+use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::{Field, IndexType, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
+use omma_models::upload;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use regions::RegionsMode;
 use serde_json::json;
 use show::{count_expired, describe_collection, describe_with_expired_count, field_table, with_counts};
-
-use super::Context;
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::model_upload;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CollectionCommand {
@@ -314,7 +313,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
     let mut sample_path = args.query_sample.as_deref();
     let mut fields = Vec::new();
     for spec in &args.models {
-        let model = model_upload::ensure_model(omma, spec, None).await?;
+        let model = upload::ensure_model(omma, spec, None).await?;
         fields.push(Field {
             model: model.name,
             query_sample: query_sample::read(sample_path.take(), model.vector_space.as_ref())?,

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use omma_client::proto::{VectorSpace, Weights};
 use omma_common::vector;
+use omma_terminal::exit::CliError;
 
 use crate::commands::search::parse_embedding;
-use crate::exit::CliError;
 
 pub(super) const HELP: &str = "File with the embeddings of 32 to 1,024 typical queries, as one JSON array per line. A \
     large index is optimized for them, which speeds up text queries. Defaults to built-in prompts if Omma runs the \

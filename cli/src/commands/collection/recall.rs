@@ -3,16 +3,15 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::proto::{Hit, Query, WeightedField};
 use omma_client::{ListOptions, Omma, SearchOptions, query};
 use omma_common::limits::{DEFAULT_TARGET_RECALL, EXACT_ACCURACY};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::progress;
 use serde_json::json;
-
-use crate::args::CollectionArg;
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::progress;
-use crate::text::format_count;
 
 /// The maximum number of pages of IDs from which queries are sampled.
 const MAX_PAGES: usize = 2_000;

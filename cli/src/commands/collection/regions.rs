@@ -6,12 +6,12 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Field, RegionSettings};
 use omma_cluster::schema::Schema;
 use omma_common::source;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
 use serde_json::json;
 
 use super::fields::add_computed_field;
 use super::show::describe_collection;
-use crate::commands::Context;
-use crate::exit::CliError;
 
 pub(super) const HELP: &str = "Also embed regions of each image, so that searches find objects inside images. Indexing \
                                takes about five times as long, and the index uses ten times as much memory";

@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use futures::StreamExt;
+use omma_cli_common::text::{duration_from_proto, format_count, format_retention, format_size, format_thousands};
 use omma_client::Omma;
 use omma_client::proto::{Collection, IndexType};
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::backup::unfinished_restore;
 use omma_common::limits::DEFAULT_TARGET_RECALL;
+use omma_terminal::exit::CliError;
+use omma_terminal::json;
+use omma_terminal::table::{Column, Table};
 
 use super::attribute_settings;
 use super::incomplete::{self, IncompleteField};
-use crate::exit::CliError;
-use crate::json;
-use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_count, format_retention, format_size, format_thousands};
 
 /// The time limit for counting the images of a list of collections. Listing must also work on an unhealthy cluster.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);

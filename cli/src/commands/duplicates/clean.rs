@@ -14,24 +14,24 @@ use std::sync::Arc;
 
 use clap::Args;
 use omma_clean::{DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::{format_count, format_size};
 use omma_client::Omma;
 use omma_client::proto::{
     Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, ReviewReason, Verdict,
 };
 use omma_cluster::duplicates::FileAttributesView;
 use omma_sync::Observer;
+use omma_terminal::Context;
+use omma_terminal::duplicates::{FramesAndPages, explain_verdict, for_each_group};
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress::follow_job;
+use omma_terminal::output::print_note;
+use omma_terminal::progress;
+use omma_terminal::table::{Column, Table};
 use serde_json::{Value, json};
 
 use super::display;
-use super::groups::{FramesAndPages, for_each_group};
-use crate::args::CollectionArg;
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::job_progress::follow_job;
-use crate::output::print_note;
-use crate::progress;
-use crate::table::{Column, Table};
-use crate::text::{format_count, format_size};
 
 /// The maximum number of files to list before the confirmation prompt.
 const MAX_LISTED_FILES: usize = 20;
@@ -209,7 +209,7 @@ fn pair_with_kept_copy(
         is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
         // If the user has hidden an image that the server does not consider redundant, record the server's
         // explanation of why the image may be worth keeping.
-        review_reason: (!is_redundant).then(|| display::explain_verdict(image)),
+        review_reason: (!is_redundant).then(|| explain_verdict(image)),
         group: Arc::clone(group),
     })
 }

@@ -2,20 +2,20 @@
 //!
 //! A copy is an identical, edited or cropped version of an image. Its relation describes how the two images differ.
 
+use omma_cli_common::text::{format_count, format_thousands};
 use omma_client::Omma;
 use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{Duplicate, DuplicatesOfImage};
 use omma_cluster::duplicates::relation::is_copy;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
+use omma_terminal::progress;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
 use super::display::{format_relation, relation_csv_cells};
 use super::{ListArgs, print_csv, to_proto_kind};
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::output::print_note;
-use crate::progress;
-use crate::table::{Column, Table};
-use crate::text::{format_count, format_thousands};
 
 /// Explains why a search for copies can be incomplete.
 const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. \

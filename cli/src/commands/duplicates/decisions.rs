@@ -4,18 +4,19 @@
 //! The server suggests a verdict for each image (keep, redundant or review), and the user's decision overrides it.
 
 use clap::Args;
+use omma_cli_common::flags::CollectionArg;
+use omma_cli_common::text::format_count;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
 use omma_client::{ListOptions, Omma, filter};
 use omma_cluster::duplicates::relation::is_copy;
 use omma_cluster::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::limits::MAX_IDS;
+use omma_terminal::Context;
+use omma_terminal::duplicates::list_groups;
+use omma_terminal::exit::CliError;
 use serde_json::json;
 
-use super::{Kind, groups, to_proto_kind};
-use crate::args::CollectionArg;
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::text::format_count;
+use super::{Kind, to_proto_kind};
 
 #[derive(Debug, Args)]
 pub(super) struct IdArgs {
@@ -139,7 +140,7 @@ pub(super) async fn set_visibility(
         omma.for_each_image(&collection_arg.collection, &options, collect_id)
             .await?;
     } else if all || kind.is_some() {
-        for group in groups::list_groups(omma, &collection_arg.collection, to_proto_kind(kind)).await? {
+        for group in list_groups(omma, &collection_arg.collection, to_proto_kind(kind)).await? {
             ids.extend(
                 group
                     .images

@@ -4,21 +4,20 @@
 //! decision, which is the user's choice and overrides the verdict: keep the image, or hide it from search results.
 //! An image's relation says what kind of duplicate it is (such as identical or cropped), and how it differs.
 
+use omma_cli_common::text::{format_count, format_size, format_thousands};
 use omma_client::Omma;
-use omma_client::proto::{
-    Decision, DuplicateGroup, DuplicateImage, DuplicateKind, DuplicateKindCount, ListDuplicatesRequest, Verdict,
-};
+use omma_client::proto::{Decision, DuplicateGroup, DuplicateImage, DuplicateKindCount, Verdict};
 use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
+use omma_terminal::Context;
+use omma_terminal::duplicates::{FramesAndPages, explain_verdict, for_each_group};
+use omma_terminal::exit::CliError;
+use omma_terminal::json;
+use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
-use super::display::{enum_label, explain_verdict, format_relation, relation_csv_cells};
+use super::display::{enum_label, format_relation, relation_csv_cells};
 use super::{ListArgs, print_csv, to_proto_kind};
-use crate::commands::Context;
-use crate::exit::CliError;
-use crate::json;
-use crate::table::{Column, Table};
-use crate::text::{format_count, format_size, format_thousands};
 
 /// The header of the CSV output. The less obvious columns are:
 ///
@@ -44,13 +43,6 @@ const CSV_COLUMNS: [&str; 16] = [
     "extras",
 ];
 
-/// Whether to list the duplicate groups of video frames and document pages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FramesAndPages {
-    Include,
-    Exclude,
-}
-
 /// The groups to display, and totals over all groups.
 #[derive(Default)]
 struct Listing {
@@ -60,53 +52,6 @@ struct Listing {
     redundant_file_count: u64,
     redundant_bytes: u64,
     review_count: u64,
-}
-
-/// Returns all groups that contain an image of this kind, including groups of video frames and document pages.
-pub(crate) async fn list_groups(
-    omma: &Omma,
-    collection: &str,
-    kind: DuplicateKind,
-) -> Result<Vec<DuplicateGroup>, CliError> {
-    let mut groups = Vec::new();
-    for_each_group(omma, collection, kind, FramesAndPages::Include, |group| {
-        groups.push(group)
-    })
-    .await?;
-    Ok(groups)
-}
-
-/// Calls `visit` for each group of this kind, fetching one page at a time. Returns the image counts for all kinds.
-pub(super) async fn for_each_group(
-    omma: &Omma,
-    collection: &str,
-    kind: DuplicateKind,
-    frames_and_pages: FramesAndPages,
-    mut visit: impl FnMut(DuplicateGroup),
-) -> Result<Vec<DuplicateKindCount>, CliError> {
-    let collection = collection.to_owned();
-    let kind = kind.into();
-    let mut counts = Vec::new();
-    let mut request = ListDuplicatesRequest {
-        collection,
-        kind,
-        include_parts: frames_and_pages == FramesAndPages::Include,
-        page_size: 200,
-        ..Default::default()
-    };
-
-    loop {
-        let page = omma.list_duplicates_with(request.clone()).await?;
-        for group in page.groups {
-            visit(group);
-        }
-        // Only the first page has counts, and they cover all groups.
-        counts.extend(page.counts);
-        if page.next_page_token.is_empty() {
-            return Ok(counts);
-        }
-        request.page_token = page.next_page_token;
-    }
 }
 
 impl Listing {

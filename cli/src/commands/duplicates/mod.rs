@@ -7,17 +7,15 @@ mod display;
 mod groups;
 
 use clap::{Args, Subcommand, ValueEnum};
+use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::DuplicateKind;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::job_progress::{describe_job_result, follow_job};
+use omma_terminal::output::print_note;
 
 pub(super) use self::copies::search_duplicates;
 use self::decisions::{Visibility, set_visibility};
-pub(crate) use self::display::explain_verdict;
-pub(crate) use self::groups::list_groups;
-use super::Context;
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::job_progress::{describe_job_result, follow_job};
-use crate::output::print_note;
 
 /// The default for `--limit` when the output is a table.
 const DEFAULT_TABLE_LIMIT: usize = 20;

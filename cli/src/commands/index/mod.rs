@@ -7,14 +7,13 @@ use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
+use omma_cli_common::text::{format_count, format_duration, format_thousands, sanitize_for_terminal};
 use omma_common::shutdown::Shutdown;
 use omma_sync::{Event, FrameCounts, Observer, Options};
-
-use super::Context;
-use crate::exit::CliError;
-use crate::output::{Output, print_note};
-use crate::progress;
-use crate::text::{format_count, format_duration, format_thousands, sanitize_for_terminal};
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::{Output, print_note};
+use omma_terminal::progress;
 
 pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliError> {
     Ok(omma_sync::run(

@@ -1,9 +1,8 @@
 //! The output of `--explain`: the parts of each hit's score, and the work of each step.
 
+use omma_cli_common::text::{duration_from_proto, format_duration, format_thousands};
 use omma_client::proto::{Hit, SearchResponse, SearchStep, TermScore};
-
-use crate::table::{Column, Table};
-use crate::text::{duration_from_proto, format_duration, format_thousands};
+use omma_terminal::table::{Column, Table};
 
 /// Formats the scores and the steps as tables, each after a blank line. Returns an empty string without `--explain`.
 pub(super) fn render(response: &SearchResponse) -> String {

@@ -16,6 +16,7 @@ mod targets;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{BoundingBox, Consistency, Filter, GroupBy, Query, WeightedField};
 use omma_client::{SearchOptions, filter, query};
@@ -24,6 +25,9 @@ use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
 use omma_sync::ImageSizeLimits;
+use omma_terminal::Context;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use serde_json::json;
 
 use self::boosts::BoostArgs;
@@ -36,11 +40,8 @@ pub(super) use self::result_set::parse_order_by;
 pub(super) use self::targets::parse_embedding;
 use self::targets::{TargetArgs, build_query, read_targets, shrink_images};
 use super::hit_table::hit_table;
-use super::{Context, duplicates, model_advice, nothing_found};
-use crate::args::CollectionArg;
-use crate::exit::CliError;
-use crate::originals::{PathSeparator, print_paths};
-use crate::output::print_note;
+use super::{duplicates, model_advice, nothing_found};
+use crate::paths::{PathSeparator, print_paths};
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filter_help())]

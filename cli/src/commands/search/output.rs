@@ -1,10 +1,10 @@
 //! Formats a search response as text.
 
+use omma_cli_common::text::{duration_from_proto, format_duration};
 use omma_client::proto::{SearchResponse, SearchTimings};
 
 use super::{explanation, objects, result_set};
 use crate::commands::{missing_counts, parsed_query};
-use crate::text::{duration_from_proto, format_duration};
 
 /// Appends the response's facets, explanation, warnings and timings, and `advice`, to `body`, which shows the hits.
 pub(super) fn render_text(response: &SearchResponse, body: String, advice: Option<String>) -> String {

@@ -3,13 +3,13 @@
 //! All three work on the *result set*: the hits that reach a minimum relevance, up to `--max-total`.
 
 use clap::Args;
+use omma_cli_common::text::{format_count, format_thousands};
 use omma_client::facet;
 use omma_client::proto::{Facet, FacetCounts, FacetRange, OrderBy, Query, SearchResponse, Total};
+use omma_terminal::table::{Column, Table};
 
 use super::parse_number;
 use crate::commands::image_cells::format_value;
-use crate::table::{Column, Table};
-use crate::text::{format_count, format_thousands};
 
 const HEADING: &str = "Total, facets and sorting";
 

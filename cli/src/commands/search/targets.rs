@@ -7,10 +7,10 @@ use omma_client::proto::weighted_target::Target;
 use omma_client::proto::{BoundingBox, Embedding, Query};
 use omma_client::query;
 use omma_sync::{ImageSizeLimits, scale_to_fit};
+use omma_terminal::exit::CliError;
 
 use super::float_in_range;
 use crate::commands::query_args::{self, PathKind};
-use crate::exit::CliError;
 
 /// The weight of every target that is not negative.
 const POSITIVE_WEIGHT: f32 = 1.0;

@@ -8,12 +8,12 @@ use clap::Args;
 use futures::TryStreamExt;
 use omma_client::Omma;
 use omma_client::proto::{ListEventsRequest, ListEventsResponse};
+use omma_terminal::exit::CliError;
+use omma_terminal::output::{print_line, print_note};
 use serde_json::{Value, json};
 
 use super::NameArgs;
 use super::webhook::Webhook;
-use crate::exit::CliError;
-use crate::output::{print_line, print_note};
 
 #[derive(Debug, Args)]
 pub(crate) struct FollowArgs {

@@ -6,13 +6,12 @@ use omma_cli_common::causes::root_cause;
 use omma_cli_common::http_client::{HttpClient, Settings};
 use omma_common::retry::Backoff;
 use omma_common::tls::PlaintextPolicy;
+use omma_terminal::exit::CliError;
+use omma_terminal::output::print_note;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
 use url::Url;
-
-use crate::exit::CliError;
-use crate::output::print_note;
 
 const MAX_ATTEMPTS: u32 = 10;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
