@@ -6,8 +6,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::endpoint::Endpoint;
+use super::error::RestResult;
 use super::gateway::RestCall;
-use super::response::{RestResult, json_response};
+use super::response::json_response;
 
 #[derive(Serialize, JsonSchema)]
 struct ClusterStatus {

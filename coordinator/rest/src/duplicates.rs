@@ -6,10 +6,10 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 
 use super::endpoint::{BodyKind, Endpoint};
+use super::error::RestResult;
 use super::gateway::RestCall;
 use super::images::decode_base64;
 use super::request::RestRequest;
-use super::response::RestResult;
 
 /// The image whose duplicates to find. Set either `image` or `image_id`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]

@@ -12,10 +12,10 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value, json};
 
+use super::error::RestResult;
 use super::form::QUERY_FILE_PART;
 use super::gateway::RestCall;
 use super::request::{COMMON_PARAMETERS, RestRequest};
-use super::response::RestResult;
 
 /// A function that generates the JSON schema of a type, such as `T::json_schema`.
 pub(super) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;

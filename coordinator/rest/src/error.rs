@@ -16,6 +16,9 @@ use super::response::json_response;
 /// Names the caller's namespace in the response to a request that was denied because of it.
 const NAMESPACE_HEADER: &str = "omma-namespace";
 
+/// The result of a route handler.
+pub type RestResult = Result<Response<Body>, RestError>;
+
 /// The response body of a failed request.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Error {

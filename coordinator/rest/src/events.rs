@@ -11,9 +11,8 @@ use omma_proto::v1 as pb;
 use serde_json::json;
 
 use super::endpoint::Endpoint;
-use super::error::RestError;
+use super::error::{RestError, RestResult};
 use super::gateway::RestCall;
-use super::response::RestResult;
 
 pub(super) const EVENT_STREAM: &str = "text/event-stream";
 /// The header in which a reconnecting browser sends the last event ID that it received.

@@ -18,10 +18,9 @@ use serde::de::DeserializeOwned;
 
 use super::codec::{AnyMessage, decode};
 use super::endpoint::{Endpoint, Route, SchemaFn};
-use super::error::RestError;
+use super::error::{RestError, RestResult};
 use super::gateway::{Gateway, RestCall};
 use super::request::RestRequest;
-use super::response::RestResult;
 use super::route_table::Rpc;
 
 /// Reads credentials from a request that cannot have an `Authorization` header, and returns a value for that header.

@@ -25,10 +25,10 @@ use tonic::body::Body as GrpcBody;
 use tonic::codegen::http;
 
 use super::codec::{AnyCodec, AnyMessage, decode};
-use super::error::RestError;
+use super::error::{RestError, RestResult};
 use super::form::{self, Form};
 use super::request::RestRequest;
-use super::response::{RestResult, json_response};
+use super::response::json_response;
 
 /// Converts a REST request, whose body has been read, to the request message of its RPC.
 type BuildMessage = Box<dyn FnOnce(&RestRequest) -> Result<AnyMessage, ApiError> + Send>;

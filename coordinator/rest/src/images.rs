@@ -24,12 +24,12 @@ use serde::{Deserialize, Serialize};
 use super::boxes::JsonBox;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
-use super::error::RestError;
+use super::error::{RestError, RestResult};
 use super::form::{Form, FormFile, UPLOAD_FILE_PART};
 use super::gateway::RestCall;
 use super::json_input::{self, Input};
 use super::request::{COMMON_PARAMETERS, NO_FIELD_PATH_PREFIX, RestRequest, repeated_parameter_error};
-use super::response::{RestResult, cached_response, json_response};
+use super::response::{cached_response, json_response};
 use super::versions::{self, VersionParameter};
 
 /// The key in `embeddings` that stands for the field that the collection was created with.

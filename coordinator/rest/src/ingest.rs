@@ -23,12 +23,11 @@ use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::endpoint::{BodyKind, Endpoint};
-use super::error::RestError;
+use super::error::{RestError, RestResult};
 use super::gateway::{Gateway, RestCall, next_chunk};
 use super::images::NewImage;
 use super::json_input::{self, Input};
 use super::request::{NO_FIELD_PATH_PREFIX, check_json_complexity};
-use super::response::RestResult;
 
 /// The number of line errors that can be queued before reading the request body pauses.
 const ERROR_QUEUE_CAPACITY: usize = 16;

@@ -54,9 +54,9 @@ mod update;
 mod versions;
 mod web_ui;
 
-pub use error::RestError;
+pub use error::{RestError, RestResult};
 pub use extra_route::{AuthorizedCall, CredentialsFn, ExtraRoute, ResponseFormat, RouteSpec};
 pub use request::RestRequest;
-pub use response::{RestResult, json_response};
+pub use response::json_response;
 pub use router::router;
 pub use serve::server;

@@ -7,11 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::error::RestError;
 use super::request::SESSION_HEADER;
-
-/// The result of a route handler.
-pub type RestResult = Result<Response<Body>, RestError>;
 
 /// Builds a JSON response. If the body, or the background job in the body, has a session token, the token is also set
 /// as a header. Clients pass this token to later reads for read-your-writes consistency.

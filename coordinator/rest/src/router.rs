@@ -19,12 +19,12 @@ use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
 use super::endpoint::{BodyKind, Route};
-use super::error::{RestError, not_found};
+use super::error::{RestError, RestResult, not_found};
 use super::extra_route::ExtraRoute;
 use super::gateway::{Gateway, RestCall};
 use super::id_path::{escape_id, id_suffixes};
 use super::request::{RestRequest, RouteSchema};
-use super::response::{RestResult, json_response};
+use super::response::json_response;
 use super::routes::built_in_routes;
 use super::web_ui::WebUiConfig;
 use super::{assets, conditions, openapi};

@@ -19,12 +19,12 @@ use serde::de::DeserializeOwned;
 use self::options::query_options;
 use super::boxes::JsonBox;
 use super::endpoint::{BodyKind, Endpoint, schema_properties};
+use super::error::RestResult;
 use super::facets::JsonFacet;
 use super::gateway::RestCall;
 use super::images::decode_base64;
 use super::json_input::{self, Input};
 use super::request::{NO_FIELD_PATH_PREFIX, RestRequest, check_json_complexity, repeated_parameter_error};
-use super::response::RestResult;
 
 query_options! {
     /// A search query. Set one of `image`, `embedding`, `image_id`, `text` and `targets`, or `keywords`, or both.

@@ -6,10 +6,10 @@ use schemars::{JsonSchema, SchemaGenerator};
 
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
+use super::error::RestResult;
 use super::gateway::RestCall;
 use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
-use super::response::RestResult;
 use super::versions::{self, VersionParameter};
 
 pub(super) fn update_endpoint() -> Endpoint {
