@@ -14,10 +14,10 @@ use omma_terminal::output::{Output, print_line};
 use omma_terminal::secret_urls::without_secrets;
 
 use crate::commands::{
-    alias, certs, cluster, collection, delete, duplicates, embed, erase, get, index, jobs, keys, learn, list, model,
-    python, recommend, runtime_library, search, status, subscription, update,
+    alias, certs, cluster, collection, delete, duplicates, embed, erase, eval, get, index, jobs, keys, learn, list,
+    model, python, recommend, runtime_library, search, status, subscription, update,
 };
-use crate::{backup, eval, help};
+use crate::{backup, help};
 
 /// Omma is an image search engine. Search by text, by example image, or by part of an image.
 #[derive(Debug, Parser)]

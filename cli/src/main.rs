@@ -5,7 +5,6 @@
 mod backup;
 mod command_line;
 mod commands;
-mod eval;
 mod help;
 mod paths;
 mod sheet;

@@ -18,7 +18,7 @@ use omma_terminal::output::print_note;
 use omma_terminal::table::{Column, Table};
 use serde_json::json;
 
-use crate::eval::read_labels;
+use super::eval::read_labels;
 
 /// The response's `job_id` if no field was added, so that no job has to compute projected embeddings.
 const NO_JOB: u64 = 0;

@@ -8,6 +8,7 @@ pub(crate) mod delete;
 pub(crate) mod duplicates;
 pub(crate) mod embed;
 pub(crate) mod erase;
+pub(crate) mod eval;
 pub(crate) mod get;
 mod hit_table;
 mod image_cells;
