@@ -1,4 +1,4 @@
-"""Compares Omma's image quality fields with cleanvision. Produces the table in docs/guides/image-quality.md.
+"""Compares Omma's image quality fields with cleanvision. Produces the table in docs/reference/benchmarks.md.
 
 Usage: image_quality.py HOST:PORT FOLDER [SEED], with client/python on PYTHONPATH. Needs cleanvision and scikit-learn.
 Each of four defects is applied, with varying severity, to one in twenty of the photos below FOLDER.

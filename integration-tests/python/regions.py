@@ -1,4 +1,4 @@
-"""Measures the search quality for docs/guides/region-search.md, using a running server.
+"""Measures region search for docs/reference/benchmarks.md, using a running server.
 
 Usage: regions.py HOST:PORT DATA_FOLDER SCENES_FOLDER, with client/python on PYTHONPATH.
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016
-# Runs after the commands in docs/guides/grpc-stubs.md, in the same shell. Stubs that compile can still fail at runtime,
+# Runs after the commands in docs/clients/grpc.md, in the same shell. Stubs that compile can still fail at runtime,
 # so each one sends a request.
 cp ~/omma/integration-tests/stubs/call.* ~/omma/client/go/go.{mod,sum} .
 go mod edit -module stubs

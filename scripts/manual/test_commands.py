@@ -40,7 +40,7 @@ class Network:
 
 def is_runnable(page):
     """Returns whether a page has commands to test. deploy/kind/try covers the Docker and Kubernetes pages instead."""
-    if page.stem == "grpc-stubs":
+    if page.stem == "grpc":
         return STUBS
     is_local = page.is_relative_to(DOCS) and not page.name.startswith(("kubernetes", "containers"))
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
@@ -90,7 +90,7 @@ def test_the_commands_succeed(page, homes):
     if page.stem == "learning-and-recommendations":
         # Learning needs 40 images, which would slow the other pages down.
         home.add_products(folder, range(10, 26))
-    if page.stem in ("go-and-typescript", "grpc-stubs", "product-search"):
+    if page.stem in ("go-and-typescript", "grpc", "product-search"):
         home.add_clone(folder)
     if page.stem == "quickstart":
         home.backdate_files(folder / "Pictures")
@@ -104,6 +104,6 @@ def test_the_commands_succeed(page, homes):
     if page.stem == "cluster" and REAL_MODELS:
         # The page assumes that the reader added this model in the quickstart.
         setup += "omma collection add-model siglip2\n"
-    extra_checks = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc-stubs" else ""
+    extra_checks = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "grpc" else ""
     with server(folder / "omma-data", network.grpc, network.http):
         run(network.adapt(f"{setup}{page_script(page)}\n{extra_checks}"), folder)

@@ -74,7 +74,7 @@ def test_the_table_has_all_reasons():
 
 @pytest.mark.parametrize("language", ["go", "ts"])
 def test_first_client_example_is_short(language):
-    [program] = [block.code for block in blocks(DOCS / "guides/go-and-typescript.md") if block.language == language]
+    [program] = [block.code for block in blocks(DOCS / "clients/go-and-typescript.md") if block.language == language]
     assert len(program.splitlines()) <= 30
 
 

@@ -68,6 +68,6 @@ def test_manual_examples_run(db: omma.Client, tmp_path: Path, monkeypatch: pytes
             shutil.copy(PHOTOS / f"{name}.jpg", folder / f"{number}.jpg")
 
     namespace: dict[str, Any] = {}
-    page = (ROOT / "docs/guides/dataframes-and-arrays.md").read_text()
+    page = (ROOT / "docs/clients/dataframes.md").read_text()
     exec("".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), namespace)
     assert namespace["photos"].get("cup/2.jpg")["label"] == "cup" and namespace["result"].mean_average_precision == 1

@@ -19,7 +19,7 @@ from omma.mcp._tools import Tools
 from tests.drawing import PHOTOS, ROOT
 from tests.hints import HINT_TIMEOUT_SECONDS
 
-PAGE = (ROOT / "docs/guides/mcp.md").read_text()
+PAGE = (ROOT / "docs/clients/integrations.md").read_text().partition("## MCP server")[2]
 
 
 async def exercise_tools(client: Client, photos: omma.Collection) -> None:

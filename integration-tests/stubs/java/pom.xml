@@ -1,4 +1,4 @@
-<!-- Generates Omma's stubs from src/main/proto, and runs one search. See docs/guides/grpc-stubs.md. -->
+<!-- Generates Omma's stubs from src/main/proto, and runs one search. See docs/clients/grpc.md. -->
 <project>
     <modelVersion>4.0.0</modelVersion>
     <groupId>example</groupId>

@@ -12,7 +12,7 @@ import numpy as np
 import omma
 from omma.migrate._source import DatabaseSource
 
-GUIDES = Path(__file__).resolve().parents[4] / "docs/guides"
+DOCS = Path(__file__).resolve().parents[4] / "docs"
 
 
 def random_vectors(count: int, dimension: int) -> Any:
@@ -21,8 +21,10 @@ def random_vectors(count: int, dimension: int) -> Any:
     return np.random.default_rng(seed).normal(size=(count, dimension)).astype(np.float32)
 
 
-def python_blocks(guide: str) -> list[str]:
-    return re.findall(r"```python\n(.*?)```", (GUIDES / guide).read_text(), re.DOTALL)
+def python_blocks(page: str, heading: str) -> list[str]:
+    """Returns the programs in one section of a page of the manual."""
+    _, section = (DOCS / page).read_text().split(f"\n## {heading}\n")
+    return re.findall(r"```python\n(.*?)```", section.partition("\n## ")[0], re.DOTALL)
 
 
 def migrate(db: omma.Client, *arguments: str) -> subprocess.CompletedProcess[str]:

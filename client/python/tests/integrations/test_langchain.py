@@ -58,7 +58,7 @@ def test_the_guide(db: omma.Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OMMA_ENDPOINT", db.address)
     db.collection("photos", create=True).upsert("a.jpg", draw(1), {"price": 5})
     namespace: dict[str, Any] = {"embeddings": VectorStoreIntegrationTests.get_embeddings()}
-    exec("\n".join(python_blocks("langchain.md")), namespace)
+    exec("\n".join(python_blocks("clients/integrations.md", "LangChain")), namespace)
 
     [document] = namespace["documents"]
     assert document.page_content == "a.jpg"

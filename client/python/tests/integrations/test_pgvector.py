@@ -141,6 +141,6 @@ def test_mistakes_are_reported_before_the_import(db: omma.Client, url: str, post
 def test_the_guide(db: omma.Client, url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OMMA_ENDPOINT", db.address)
     monkeypatch.chdir(tmp_path)
-    [program] = python_blocks("migration.md")
+    [program] = python_blocks("guides/bulk-import.md", "Migrate from Qdrant or pgvector")
     exec(program.replace("postgresql://reader@localhost/shop", url), {})
     db.delete_collection("products")

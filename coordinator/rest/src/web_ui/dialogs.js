@@ -36,7 +36,7 @@ auth.showOriginError = ({ status, message }) => {
         title: 'Proxy setting missing',
         text: 'The proxy must forward the Host header. In nginx, add this next to proxy_pass:',
         setting: 'proxy_set_header Host $http_host;',
-        footnote: 'See docs/guides/rest-api.md for a complete configuration.',
+        footnote: 'See docs/clients/rest.md for a complete configuration.',
       };
 
   $('h2', dialog).textContent = help.title;
