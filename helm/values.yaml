@@ -139,8 +139,9 @@ shard:
   scaleDown: drain  # @schema {enum: [drain, reject, unsafe]}
   # Timeout for draining, in seconds. `helm upgrade --timeout` must be at least as long.
   drainTimeoutSeconds: 3600  # @schema {minimum: 60}
-  # Resource requests and limits. Half of the memory limit is for the index (about 400 bytes per image at scale), and
-  # half for image processing, caches and overhead. Set --memory-limit-mib in extraArgs to change the split.
+  # Resource requests and limits. Half of the memory limit is for image processing, caches and overhead. Models (up to a
+  # quarter of the limit) and indexes (0.34 KB per image and model, see docs/operations/sizing.md) share the other half.
+  # Set --memory-limit-mib in extraArgs to change the split.
   resources:
     requests: {cpu: "1", memory: 2Gi}
     limits: {memory: 4Gi}
@@ -148,7 +149,7 @@ shard:
   cacheMib: 0  # @schema {minimum: 0}
   # Persistent volumes.
   persistence:
-    # Size of each volume. To expand it later, see docs/operations/kubernetes-upgrades.md.
+    # Size of each volume. To expand it later, see docs/operations/kubernetes.md.
     size: 20Gi  # @schema {pattern: "^[1-9][0-9]*(Mi|Gi|Ti)$"}
     # Storage class; the cluster's default if empty. Use fast local or network SSDs: every write waits for fsync.
     storageClass: ""
@@ -362,7 +363,7 @@ networkPolicy:
   clients: []
   # NetworkPolicy peers that may read metrics, such as the namespace of Prometheus; none if empty.
   metrics: []
-  # Additional egress rules for all pods. See docs/operations/kubernetes.md for the default rules.
+  # Additional egress rules for all pods. See helm/README.md for the default rules.
   extraEgress: []
 
 # Logs and traces.

@@ -1,4 +1,4 @@
-# Alert rules for Omma, whose metrics are described in docs/operations/monitoring.md. Each runbook_url is a path in
+# Alert rules for Omma, whose metrics are described in docs/reference/metrics.md. Each runbook_url is a path in
 # Omma's repository: prepend the URL at which your team browses it.
 #
 # Scrape the admin ports of a cluster's coordinators and shard nodes in a dedicated job. The rules aggregate by the

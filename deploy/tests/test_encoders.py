@@ -33,7 +33,7 @@ def test_the_pool_scales_to_zero_by_metrics_that_exist():
     triggers = [trigger["metadata"] for trigger in scaler["triggers"]]
     assert [(trigger["threshold"], trigger["activationThreshold"]) for trigger in triggers] == [("100000", "1000"), ("300", "30")]
     for name in re.findall(r"omma_\w+", str(triggers)):
-        assert f"`{name}`" in (ROOT / "docs/operations/monitoring.md").read_text()
+        assert f"`{name}`" in (ROOT / "docs/reference/metrics.md").read_text()
 
 
 def test_every_source_of_certificates_has_one_for_encoders():

@@ -1,24 +1,24 @@
 """Generates the values in docs/reference/limits.md from the servers' `--help` and from Rust constants.
 
-Run it with OMMA_BINARY set. The name of a limit and the effect of exceeding it are written by hand. The "Flag" cell of a
-row selects what is generated:
+The name of a limit and the effect of exceeding it are written by hand. The "Flag" cell of a row selects what is generated:
 
 - "`--max-k`": the default, the unit, and the servers that have the flag.
-- "fixed <!-- path/file.rs: NAME -->": the number at the start of the "Default" cell, converted to the row's unit. The
-  constant is a count, a number of bytes or seconds, or a `Duration`.
-- "fixed <!-- NAME -->": short for a constant in common/src/limits.rs.
+- "fixed <!-- NAME -->": the number at the start of the "Default" cell, converted to the row's unit. The constant is a
+  count, a number of bytes or seconds, or a `Duration`. It is in common/src/limits.rs, or else in only one file.
+- "fixed <!-- file.rs: NAME -->": the same for a name that several files use, with the end of the file's path.
 
 The script fails if a limit flag or a `MAX_` constant of common/src/limits.rs has no row, or if a row does not name an
 existing flag or constant.
 """
 
 import ast
+import functools
 import operator
 import re
 import sys
 from typing import NamedTuple
 
-from pages import DOCS, ROOT
+from pages import DOCS, ROOT, rust_sources
 from program import help_text
 
 PAGE = DOCS / "reference/limits.md"
@@ -71,19 +71,25 @@ def read_flags():
     return flags
 
 
+@functools.cache
 def read_constants(path):
     """Returns the expressions of the constants in a Rust file, by name."""
-    if not (ROOT / path).is_file():
-        sys.exit(f"{path} does not exist: correct its rows in {PAGE}")
-    source = (ROOT / path).read_text().partition("\nmod tests {")[0]
-    return dict(CONSTANT.findall(source))
+    return dict(CONSTANT.findall(rust_sources()[path]))
+
+
+def find_constant(name, path_end=""):
+    """Returns the path of the file that defines a constant."""
+    if not path_end and name in read_constants(SHARED_LIMITS):
+        return SHARED_LIMITS
+    paths = [path for path in rust_sources() if f"/{path}".endswith(path_end and f"/{path_end}") and name in read_constants(path)]
+    if len(paths) != 1:
+        sys.exit(f"exactly one file must define {name}, not {paths}: correct or remove its row in {PAGE}")
+    return paths[0]
 
 
 def evaluate_constant(path, name):
-    """Returns a constant's value, in seconds for a `Duration`. It may use constants of its file and of SHARED_LIMITS."""
+    """Returns a constant's value, in seconds for a `Duration`. It may use other constants."""
     constants = read_constants(path)
-    if name not in constants:
-        sys.exit(f"{path} has no constant {name}: correct or remove its row in {PAGE}")
     unsupported = f"cannot evaluate {name} in {path}: {constants[name]}"
 
     def evaluate(node):
@@ -91,7 +97,7 @@ def evaluate_constant(path, name):
             case ast.Constant(int(value)):
                 return value
             case ast.Name(other):
-                return evaluate_constant(path if other in constants else SHARED_LIMITS, other)
+                return evaluate_constant(path if other in constants else find_constant(other), other)
             case ast.BinOp(left, operation, right) if type(operation) in OPERATORS:
                 return OPERATORS[type(operation)](evaluate(left), evaluate(right))
             case ast.Call(ast.Name(constructor), [argument]) if constructor in DURATION_SECONDS:
@@ -149,7 +155,8 @@ def render_page():
             if flag.default is not None:
                 default = format_default(flag)
         elif source := CONSTANT_CELL.fullmatch(setting):
-            path, name = source.groups(default=SHARED_LIMITS)
+            path_end, name = source.groups(default="")
+            path = find_constant(name, path_end)
             if path == SHARED_LIMITS:
                 missing.discard(name)
 
@@ -159,13 +166,9 @@ def render_page():
             number = f"{value / unit_size:,.10g}" if value % unit_size else f"{int(value // unit_size):,}"
             default = LEADING_NUMBER.sub(number, default)
         else:
-            sys.exit(f'"{limit}" in {PAGE} names no flag or constant: write "fixed <!-- path/file.rs: NAME -->"')
+            sys.exit(f'"{limit}" in {PAGE} names no flag or constant: write "fixed <!-- NAME -->"')
         lines.append(f"| {limit} | {default} | {unit} | {setting} | {effect} |")
 
     if missing:
         sys.exit(f"add rows to {PAGE} for {', '.join(sorted(missing))}")
     return "\n".join(lines) + "\n"
-
-
-if __name__ == "__main__":
-    PAGE.write_text(render_page())

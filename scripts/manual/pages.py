@@ -1,12 +1,15 @@
 """Helpers for parsing the manual's pages and generating Markdown."""
 
+import functools
 import re
+import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
+MARKER = "<!-- scripts/manual/generate writes the rest of this page. -->\n"
 # Matches the relative path in a link or image, without the fragment.
 LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")
 # Matches a fenced code block, and captures the three fields of `Block`.
@@ -27,6 +30,19 @@ def chapters():
 
 def blocks(page):
     return [Block(*match) for match in BLOCK.findall(page.read_text())]
+
+
+def complete(page, paragraphs):
+    """Returns a page's text up to MARKER, followed by the paragraphs."""
+    return "\n\n".join([page.read_text().partition(MARKER)[0] + MARKER.rstrip(), *filter(None, map(str.rstrip, paragraphs))]) + "\n"
+
+
+@functools.cache
+def rust_sources():
+    """Returns the text of each Rust file that is not a test, without its unit tests, by its path in the repository."""
+    listing = subprocess.check_output(["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.rs"], cwd=ROOT, text=True)
+    paths = [path for path in listing.splitlines() if not re.search(r"(^|[/-])tests(/|\.rs)", path) and (ROOT / path).exists()]
+    return {path: (ROOT / path).read_text().partition("\nmod tests {")[0] for path in paths}
 
 
 def prose(text):

@@ -1,8 +1,9 @@
-"""Renders docs/internals/NAME.svg from the table below that image in NAME.md. Run it after changing such a table."""
+"""Renders the bar chart in docs/reference/benchmarks.md from the table below it."""
 
 from pages import DOCS
 
-PLOTS = [DOCS / "internals/quality.svg"]
+PAGE = DOCS / "reference/benchmarks.md"
+PLOT = DOCS / "reference/quality.svg"
 WIDTH = 880
 NAME_WIDTH = 200
 TOP_MARGIN = 46
@@ -12,16 +13,16 @@ HIGHLIGHT_COLOR = "#e2951b"
 BAR_COLOR = "#b8b8b8"
 
 
-def read_table(plot):
+def read_table():
     """Returns the headings and rows of the Markdown table between the plot's image link and the next paragraph."""
-    lines = plot.with_suffix(".md").read_text().partition(f"({plot.name})\n\n")[2].partition("\n\n")[0].splitlines()
+    lines = PAGE.read_text().partition(f"({PLOT.name})\n\n")[2].partition("\n\n")[0].splitlines()
     headings, _, *rows = [[cell.strip(" *") for cell in line.strip("|").split("|")] for line in lines]
     return headings, rows
 
 
-def render(plot):
+def render():
     """Returns an SVG with one bar chart for each numeric column."""
-    headings, rows = read_table(plot)
+    headings, rows = read_table()
     height = TOP_MARGIN + ROW_HEIGHT * len(rows) + 12
     panel_width = (WIDTH - NAME_WIDTH) // (len(headings) - 1)
 
@@ -39,8 +40,3 @@ def render(plot):
     size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
     head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="system-ui, sans-serif" font-size="13" fill="#1a1a1a">'
     return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>", ""])
-
-
-if __name__ == "__main__":
-    for plot in PLOTS:
-        plot.write_text(render(plot))

@@ -18,8 +18,8 @@ PYTHON_ENVIRONMENT = {"PATH": str(Path(sys.executable).parent), "PYTHONPATH": st
 
 @functools.cache
 def help_text(*command):
-    # Use a minimal environment, because the help prints the values of environment variables.
-    return subprocess.check_output([OMMA, *command, "--help"], text=True, env=PYTHON_ENVIRONMENT)
+    # Use a minimal environment, because the help prints the values of environment variables. COLUMNS prevents wrapping.
+    return subprocess.check_output([OMMA, *command, "--help"], text=True, env=PYTHON_ENVIRONMENT | {"COLUMNS": "1000"})
 
 
 def is_python_command(*command):

@@ -1,15 +1,14 @@
 """Generates the table in docs/reference/errors.md from the error reasons in common/src/error.rs.
 
-With the argument `go`, prints the constants for the Go client instead.
+As a program, it prints the constants for the Go client instead.
 """
 
 import re
 import sys
 
-from pages import DOCS, ROOT, table
+from pages import DOCS, ROOT, complete, table
 
 PAGE = DOCS / "reference/errors.md"
-MARKER = "<!-- scripts/manual/reasons.py writes the rest of this page. -->\n\n"
 ROW = re.compile(r'((?: */// .*\n)+) *(\w+) = "(\w+)", (\w+), (?:None|Some\(([\d_]+)\));\n')
 
 
@@ -25,7 +24,7 @@ def parse_reasons():
 
 def render_page():
     rows = [[f"`{name}`", f"`{code}`", retry_delay, meaning] for name, _, code, retry_delay, meaning in sorted(parse_reasons())]
-    return PAGE.read_text().partition(MARKER)[0] + MARKER + table(["reason", "gRPC code", "retry", "meaning"], rows) + "\n"
+    return complete(PAGE, [table(["reason", "gRPC code", "retry", "meaning"], rows)])
 
 
 def render_go():
@@ -34,7 +33,4 @@ def render_go():
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["go"]:
-        print(render_go())
-    else:
-        PAGE.write_text(render_page())
+    print(render_go())

@@ -19,9 +19,23 @@ def parse_options(text):
 
 
 def definition(name, description):
+    # The help omits the period of a last sentence.
+    description = re.sub(r"(?m)(?<=[^.:\]\s])(?=\s*\Z|\s+\[(?:env|default):|\n\s*\n)", ".", description)
     description = re.sub(r"\[env: (\w+)=?\]", r"Variable: `\1`.", description)
     description = re.sub(r"\[default: (.*?)\]", r"Default: `\1`.", description)
-    return f"`{name}`\n: " + "\n".join(f"  {prose(line)}" for line in description.splitlines()).lstrip()
+    return f"- `{name}`: {prose(description)}".removesuffix(": ")
+
+
+def describe_python_command(command):
+    """Formats argparse's help in the same way with every version of Python."""
+    usage, _, text = help_text(*command).removeprefix("usage: ").partition("\n\n")
+    # Before Python 3.13, an option with a short form repeats its value: `-c NAME, --collection NAME`.
+    text = re.sub(r"(?m)^(  -\w) \S+, ", r"\1, ", text)
+    # A description follows its argument on the same line, or far indented on the next.
+    entries = re.findall(r"(?m)^ {2,4}(\S+(?: \S+)*)(?: {2,}|\n {10,})(\S.*)", text)
+    yield from (prose(paragraph) for paragraph in text.split("\n\n") if "\n  " not in paragraph)
+    yield f"```text\n{' '.join(usage.split())}\n```"
+    yield "\n".join(definition(name, description) for name, description in entries if "--help" not in name)
 
 
 def describe(command, global_options):
@@ -30,7 +44,7 @@ def describe(command, global_options):
     description, _, usage = head.partition("Usage: ")
     yield f"{'###' if len(command) > 1 else '##'} {' '.join(['omma', *command])}"
     if is_python_command(*command):
-        yield f"```text\n{help_text(*command)}```"
+        yield from describe_python_command(command)
         return
     yield from map(prose, description.split("\n\n"))
     yield "```text\n" + "\n".join(line.strip() for line in usage.splitlines()) + "\n```"
@@ -41,7 +55,8 @@ def describe(command, global_options):
             rows = [[link(" ".join(["omma", *child])), prose(summary(*child))] for child in children]
             yield table(["command", "purpose"], rows)
         elif OPTION.match(body):
-            yield from (definition(*option) for option in parse_options(body) if option not in global_options and "--help" not in option[0])
+            options = [option for option in parse_options(body) if option not in global_options and "--help" not in option[0]]
+            yield "\n".join(definition(*option) for option in options)
         else:
             has_columns = re.search(r"\S  +\S", body)
             yield f"**{heading}**"

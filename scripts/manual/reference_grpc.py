@@ -1,8 +1,11 @@
 """Generates the gRPC API reference from buf's JSON descriptors."""
 
+import json
+import os
+import subprocess
 import textwrap
 
-from pages import link, prose, table
+from pages import ROOT, link, prose, table
 
 PACKAGE = ".omma.v1."
 # Field numbers in descriptor.proto, which make up the source path of a comment.
@@ -52,10 +55,12 @@ def field_row(field, message, types):
 def method_definition(method):
     request = ("stream of " if method.get("clientStreaming") else "") + type_link(method["inputType"])
     response = ("stream of " if method.get("serverStreaming") else "") + type_link(method["outputType"])
-    return f"`{method['name']}`\n: {request} → {response}\n\n  {prose(method['comment'])}"
+    return f"- **`{method['name']}`**: {request} → {response}\n\n  {prose(method['comment'])}"
 
 
-def paragraphs(descriptors):
+def paragraphs():
+    command = [os.environ["BUF"], "build", "proto", "--exclude-imports", "--path", "proto/omma/v1", "--output", "-#format=json"]
+    descriptors = json.loads(subprocess.check_output(command, cwd=ROOT))
     types = {}
     for file in descriptors["file"]:
         locations = file["sourceCodeInfo"]["location"]

@@ -63,7 +63,8 @@ def route(method, path, operation):
     yield from bodies("Response", operation["responses"]["200"])
 
 
-def paragraphs(document):
+def paragraphs():
+    document = openapi()
     yield "## Routes"
     yield f"A failed request returns an {link('Error')}."
     for path, operations in document["paths"].items():

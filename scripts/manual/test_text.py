@@ -3,10 +3,8 @@
 import json
 import re
 
-import limits
-import plots
 import pytest
-import reasons
+from generated import FILES
 from pages import BLOCK, DOCS, ROOT, SUMMARY, blocks, chapters
 from program import help_text, subcommands
 
@@ -63,13 +61,10 @@ def test_the_repository_has_the_files(page):
     assert not [path for path in paths if not (ROOT / path).exists()]
 
 
-def test_the_limits_page_is_current():
-    assert limits.PAGE.read_text() == limits.render_page(), "run scripts/manual/limits.py"
-
-
-def test_the_table_has_all_reasons():
-    # The manual has a generated table of the API's error reasons, which must be up to date.
-    assert reasons.PAGE.read_text() == reasons.render_page(), "run scripts/manual/reasons.py"
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
+def test_the_generated_file_is_current(file):
+    # Compare lists of lines, because pytest takes minutes to show the difference of two long strings.
+    assert file.read_text().splitlines() == FILES[file]().splitlines(), "run scripts/manual/generate"
 
 
 @pytest.mark.parametrize("language", ["go", "ts"])
@@ -86,9 +81,3 @@ def test_result_page_is_one_short_request():
 
 def test_every_page_is_in_the_summary():
     assert not set(DOCS.rglob("*.md")) - {SUMMARY, *chapters()}
-
-
-@pytest.mark.parametrize("plot", plots.PLOTS, ids=lambda plot: plot.name)
-def test_the_plot_shows_its_table(plot):
-    # Each plot is generated from a table of measurements, and must be up to date.
-    assert plot.read_text() == plots.render(plot), "run scripts/manual/plots.py"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the quality of text search with words.bin, by exact search over the built-in model's embeddings.
 
-    python3 measure.py DATA_FOLDER                 # the test images, see docs/internals/testing.md
+    python3 measure.py DATA_FOLDER                 # the test images, see docs/reference/benchmarks.md
     python3 measure.py --sheet OUT.png FOLDER ...  # a contact sheet with the top five images for sample queries
 
 The requirements are the same as for make.py. Text is embedded as in shard/encoder/src/text/words.rs. Prints recall@1, 5
