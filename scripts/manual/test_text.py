@@ -57,7 +57,7 @@ def test_the_chart_has_the_values(page):
 def test_the_repository_has_the_files(page):
     # Every repository path that the page mentions must exist.
     folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
-    paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_./-]+", "\n".join(code_lines(page)))
+    paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_.@/-]+", "\n".join(code_lines(page)))
     assert not [path for path in paths if not (ROOT / path).exists()]
 
 
