@@ -32,9 +32,9 @@ pub fn mentioned_names(text: &str) -> BTreeSet<String> {
     words.map(|word| family_name(word).to_owned()).collect()
 }
 
-/// Returns the metric names in the first column of the tables in `docs/operations/monitoring.md`.
+/// Returns the metric names in the first column of the tables in `docs/reference/metrics.md`.
 pub fn documented_names() -> Result<BTreeSet<String>> {
-    let text = std::fs::read_to_string(repository().join("docs/operations/monitoring.md"))?;
+    let text = std::fs::read_to_string(repository().join("docs/reference/metrics.md"))?;
     let rows = text
         .lines()
         .filter_map(|line| line.strip_prefix("| `omma_")?.split('`').next());

@@ -143,7 +143,7 @@ async fn each_route_requires_the_roles_of_its_rpc() {
 #[test]
 fn every_route_is_described_and_documented() {
     let document = super::openapi::document(&ROUTES);
-    let table = include_str!("../../../docs/guides/rest-api.md");
+    let reference = include_str!("../../../docs/reference/rest.md");
     let mut names = std::collections::BTreeSet::new();
     for route in ROUTES.iter() {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
@@ -157,8 +157,11 @@ fn every_route_is_described_and_documented() {
             names.insert(operation["operationId"].to_string()),
             "duplicate operation ID: {operation}"
         );
-        let row = format!("| `{} {}`", route.method, route.path);
-        assert!(table.contains(&row), "{row} is not in docs/guides/rest-api.md");
+        let line = format!("{} {}", route.method, route.path);
+        assert!(
+            reference.lines().any(|documented| documented == line),
+            "{line} is not in docs/reference/rest.md"
+        );
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::browser::Browser;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const DOCUMENT: &str = include_str!("../../../docs/guides/rest-api.md");
+const DOCUMENT: &str = include_str!("../../../docs/clients/rest.md");
 /// The URL-encoded ID, stored ID and integer attribute of each image. JavaScript rounds both integers to the same
 /// value.
 const IMAGES: [(&str, &str, i64); 2] = [

@@ -148,7 +148,7 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
     let undocumented: Vec<_> = exposed.difference(&documented).collect();
     ensure!(
         undocumented.is_empty(),
-        "not in docs/operations/monitoring.md: {undocumented:?}"
+        "not in docs/reference/metrics.md: {undocumented:?}"
     );
 
     let lazy_metrics: BTreeSet<String> = LAZY_METRICS.iter().map(|&name| name.to_owned()).collect();

@@ -123,12 +123,15 @@ async fn without_the_application_there_are_no_originals_and_no_activities() {
 #[tokio::test]
 async fn every_route_is_described_and_documented() {
     let document = openapi_document().await;
-    let table = include_str!("../../../../docs/guides/rest-api.md");
+    let reference = include_str!("../../../../docs/reference/rest.md");
     for path in PATHS {
         let description = &document["paths"][path]["get"]["description"];
         assert!(description.as_str().is_some_and(|text| text.ends_with('.')), "{path}");
-        let row = format!("| `GET {path}`");
-        assert!(table.contains(&row), "{row} is not in docs/guides/rest-api.md");
+        let line = format!("GET {path}");
+        assert!(
+            reference.lines().any(|documented| documented == line),
+            "{line} is not in docs/reference/rest.md"
+        );
     }
 
     let paths = document["paths"].as_object().unwrap().values();
