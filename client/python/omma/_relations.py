@@ -117,8 +117,8 @@ class DuplicateImage:
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """The available file metadata among `width`, `height`, `bytes`, `format`, `page`, `taken`, `camera` and `folder`."""
     verdict: Literal["keep", "redundant", "review"] = "keep"
-    """Omma's recommendation. A `redundant` image can be deleted without loss. `review` marks a copy that may have unique
-    content or metadata.
+    """Omma's recommendation. An image is `redundant` if the kept copy has the same bytes or pixels, and all of its
+    metadata. `review` marks a copy whose deletion may lose something. Verdicts describe the files as they were indexed.
     """
     preferred_id: str | None = None
     """The ID of the copy that is kept in preference to this image."""
@@ -169,8 +169,8 @@ class DuplicateGroup:
 
     @property
     def redundant(self) -> list[str]:
-        """The IDs of the images that can be deleted without loss. `omma duplicates clean` moves their files to the
-        trash.
+        """The IDs of the images whose kept copy had the same bytes or pixels, and all of their metadata, when the files
+        were indexed. `omma duplicates clean` checks the files again, and moves the redundant ones to the trash.
         """
         return [image.id for image in self.images if image.verdict == "redundant"]
 

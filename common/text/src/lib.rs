@@ -1,4 +1,4 @@
-//! Text analysis and BM25 scoring for keyword search. docs/internals/keyword-search.md explains the design.
+//! Text analysis and BM25 scoring for keyword search. docs/internals/algorithms.md#keyword-search explains the design.
 //!
 //! | Step | Entry point |
 //! |---|---|

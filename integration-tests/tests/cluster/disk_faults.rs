@@ -61,7 +61,7 @@ fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Flips one bit in every `chunk_bytes` bytes of the first half of a file. The second half holds block lengths, and a
-/// wrong length could make the store run out of memory (see `docs/internals/reliability.md`).
+/// wrong length could make the store run out of memory (see `docs/operations/disaster-recovery.md`).
 fn flip_bits(file: &Path, chunk_bytes: usize, rng: &mut impl RngExt) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let half = bytes.len() / 2;

@@ -12,7 +12,7 @@ use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
 
 /// The minimum cosine similarity of two embeddings of the same image by the same model. It leaves room for another
-/// precision, decoder or resize library. See docs/guides/precomputed-embeddings.md.
+/// precision, decoder or resize library. See docs/guides/own-embeddings.md.
 pub(crate) const MIN_SIMILARITY: f32 = 0.9;
 /// While a load passes its checks, one in this many embeddings is checked.
 const SAMPLING_INTERVAL: u32 = 100;

@@ -15,7 +15,7 @@ use omma_proto::v1::BoundingBox;
 use omma_proto_internal::v1::{Fusion, Signal, SignalInput};
 
 /// Scales the amount by which a region's score exceeds the baseline. Regions are discounted because one of them often
-/// matches by chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
+/// matches by chance, such as a patch of floor or sky. See docs/internals/algorithms.md#regions.
 const REGION_FACTOR: f32 = 0.7;
 /// Scales down the score of an image that does not satisfy the color condition. In tests with queries such as "red
 /// dress", factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue dress over a red shirt.

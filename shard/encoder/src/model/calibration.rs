@@ -1,7 +1,7 @@
 //! Calibrates similarity scores. A cosine of 0.5 is a match for one model and noise for another, so each model has
 //! a score scale: the typical score of an unrelated image, and the lowest score of a match.
 //!
-//! docs/internals/quality.md has the measurements behind these numbers.
+//! docs/reference/benchmarks.md has the measurements behind these numbers.
 
 use std::io::ErrorKind;
 use std::path::Path;

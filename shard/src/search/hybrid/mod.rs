@@ -1,5 +1,5 @@
 //! Ranks images by vector similarity plus keyword bonus and boosts, with a variant of the threshold algorithm (Fagin,
-//! Lotem and Naor, 2001). docs/internals/ranking.md explains it.
+//! Lotem and Naor, 2001). docs/internals/algorithms.md#ranking explains it.
 //!
 //! An image's *prior* is the part of its score that is known without its vectors. A *pass* searches the vector indexes
 //! down to some similarity, its *cutoff*. An image that it has not found needs a high prior to become a hit, so the

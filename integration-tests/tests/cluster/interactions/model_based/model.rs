@@ -199,7 +199,7 @@ impl Collection {
         hits
     }
 
-    /// Returns the BM25+ score of [`KEYWORD`] in `title`, as defined in `docs/internals/keyword-search.md`.
+    /// Returns the BM25+ score of [`KEYWORD`] in `title`, as defined in `docs/internals/algorithms.md#keyword-search`.
     pub(super) fn bm25(&self, user: User, title: &str) -> f32 {
         const K1: f32 = 1.2;
         const B: f32 = 0.75;

@@ -1,4 +1,4 @@
-//! Keyword search in the attribute index. docs/internals/keyword-search.md explains the design.
+//! Keyword search in the attribute index. docs/internals/algorithms.md#keyword-search explains the design.
 //!
 //! The scores must equal those of [`omma_text::Scorer`], which scores a single record without an index.
 

@@ -2,7 +2,7 @@
 //! size. A *region* is a view that gets its own embedding, so that a search can match that part of the image. A region
 //! is given by the caller, or is a cell of a grid, or is a *tile*: one of a row of squares along an elongated image.
 //!
-//! docs/guides/region-search.md has the measurements behind the constants.
+//! docs/reference/benchmarks.md has the measurements behind the constants.
 
 use serde::{Deserialize, Serialize};
 
