@@ -7,7 +7,6 @@
 
 mod details;
 
-use std::any::Any;
 use std::net::SocketAddr;
 
 use omma_common::error::{ApiError, Reason};
@@ -17,6 +16,7 @@ use omma_server::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
 use self::details::Details;
+pub(crate) use self::details::{Change, Effect};
 use super::Caller;
 use crate::error::PARTIALLY_APPLIED_KEY;
 
@@ -67,18 +67,18 @@ impl AuditEvent {
         }
     }
 
-    /// Records what a request message of the public API asks to change.
-    pub(crate) fn record_write(&mut self, request: &dyn Any) {
+    /// Records what a write asks to change. `change` is only called if the entry is logged.
+    pub(crate) fn record_write<'a>(&mut self, change: impl FnOnce() -> Option<Change<'a>>) {
         if let Some(entry) = &mut self.0 {
-            entry.details = Details::from_request(request);
+            entry.details = change().map(Details::from_change).unwrap_or_default();
         }
     }
 
-    /// Logs the entry with the request's response message or error.
-    pub(crate) fn finish(self, response: Result<&dyn Any, &ApiError>) {
+    /// Logs the entry with the effect that the response reports, or with the request's error.
+    pub(crate) fn finish(self, response: Result<Option<Effect<'_>>, &ApiError>) {
         let Some(mut entry) = self.0 else { return };
         let failure = match response {
-            Ok(response) => entry.details.record_response(response),
+            Ok(effect) => effect.and_then(|effect| entry.details.record_effect(effect)),
             Err(error) => {
                 let mut keys = error.metadata.iter().map(|(key, _)| *key);
                 entry.details.is_partially_applied = keys.any(|key| key == PARTIALLY_APPLIED_KEY);

@@ -1,6 +1,5 @@
 //! Callers and their permissions: roles, collections, namespaces and tenants.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -210,25 +209,10 @@ impl Caller {
         Err(ApiError::new(Reason::PermissionDenied, message).with_metadata("collection", name))
     }
 
-    /// Checks that the request message of a write stays within the caller's namespace, if it has one.
-    pub(crate) fn authorize_write(&self, request: &dyn Any) -> Result<(), ApiError> {
-        match &self.namespace {
-            Some(namespace) => namespace.check_write(request),
-            None => Ok(()),
-        }
-    }
-
     /// Restricts a read of a collection with this `schema` to the caller's namespace, if it has one.
     pub(crate) fn restrict_read(&self, schema: Schema<'_>, read: &mut dyn Restrict) {
         if let Some(namespace) = &self.namespace {
             read.restrict(NamespaceView { namespace, schema });
-        }
-    }
-
-    /// Removes information about the whole collection from a response message, if the caller has a namespace.
-    pub(crate) fn redact_response(&self, response: &mut dyn Any) {
-        if self.namespace.is_some() {
-            Namespace::redact_response(response);
         }
     }
 

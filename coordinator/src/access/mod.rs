@@ -26,13 +26,13 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::tls::Reloadable;
 use tonic::codegen::http::HeaderMap;
 
-pub(crate) use audit::{AuditEvent, CANCELLED, may_have_taken_effect};
+pub(crate) use audit::{AuditEvent, CANCELLED, Change, Effect, may_have_taken_effect};
 pub(crate) use caller::Caller;
 pub use caller::{ClientId, Role};
 pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
 pub(crate) use limiters::{Limiters, RequestMemory, out_of_memory};
 pub use namespace::REST_ROUTE_HEADER;
-pub(crate) use namespace::{Namespace, Restrict};
+pub(crate) use namespace::{Namespace, Restrict, redact_collection, redact_search};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
 pub(crate) use scheduler::WorkKind;

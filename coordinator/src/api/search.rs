@@ -347,21 +347,23 @@ mod tests {
     /// unnoticed, and every request has to copy it.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
+        use crate::api::rpc::call::{Call, CollectionCall};
         use crate::api::rpc::{fuzz_support, unary};
+
+        fn future_size<Fut>(_handler: fn(Context, Arc<Collection>, Arc<pb::SearchRequest>) -> Fut) -> usize {
+            size_of::<Fut>()
+        }
+
         let api = crate::api::Api(fuzz_support::coordinator());
         let rpc = unary::RpcInfo {
             name: "Search",
             is_read: true,
         };
-        let scope: unary::ScopeFn<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
-        let handler = |context, message| unary::in_collection(context, message, scope, search_one);
-        let search = unary::serve(
-            api,
-            rpc,
-            tonic::Request::new(pb::SearchRequest::default()),
-            scope,
-            handler,
-        );
-        assert!(size_of_val(&search) < 4 << 10, "{} bytes", size_of_val(&search));
+        let call =
+            || -> Box<dyn Call> { CollectionCall::new(pb::SearchRequest::default(), |_| Scope::Cluster, search_one) };
+        let serve = unary::serve(api, rpc, tonic::Request::new(call()));
+        let run = call().run(fuzz_support::context().unwrap());
+        let bytes = size_of_val(&serve) + size_of_val(&*run) + future_size(search_one);
+        assert!(bytes < 4 << 10, "{bytes} bytes");
     }
 }

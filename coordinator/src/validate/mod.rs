@@ -22,13 +22,11 @@ pub(crate) mod updates;
 mod values;
 mod versions;
 
-use std::any::Any;
 use std::time::Duration;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
 use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES};
-use omma_proto::v1 as pb;
 
 pub(crate) use self::boosts::boosts;
 pub(crate) use self::derived::check_tags_or_map_settings;
@@ -43,7 +41,6 @@ pub(crate) use self::settings::{attribute_types, languages, text_attributes};
 pub(crate) use self::targets::{QueryTarget, targets};
 pub(crate) use self::values::backup_image;
 pub(crate) use self::versions::{external_version, external_versions, tombstone_retention};
-use crate::config::Limits;
 
 /// The maximum number of invalid fields that one error reports.
 const MAX_PROBLEMS: usize = 16;
@@ -182,23 +179,6 @@ pub(crate) fn list_length(path: &str, count: usize, limit_name: &'static str, ma
     }
 }
 
-/// Checks the number of items in a batch request. Other types of requests always pass.
-///
-/// This check runs before the request waits for anything. Decoded items take far more memory than their encoding, and
-/// an oversized batch would hold that memory while it waits.
-pub(crate) fn batch_size(request: &dyn Any, limits: &Limits) -> Result<(), ApiError> {
-    if let Some(batch) = request.downcast_ref::<pb::BatchSearchRequest>() {
-        return query_count(batch.queries.len(), limits);
-    }
-    if let Some(embed) = request.downcast_ref::<pb::EmbedRequest>() {
-        return list_length("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
-    }
-    if let Some(upsert) = request.downcast_ref::<pb::UpsertImagesRequest>() {
-        return image_count(&upsert.images, limits);
-    }
-    Ok(())
-}
-
 /// Checks the IDs of a get or delete request.
 pub(crate) fn image_ids(ids: &[String]) -> Result<(), ApiError> {
     list_length("ids", ids.len(), "ids", MAX_IDS)?;
@@ -225,6 +205,7 @@ fn collect_errors(checks: impl Iterator<Item = Result<(), ApiError>>) -> Result<
 pub(crate) mod tests {
     use std::collections::BTreeMap;
 
+    use omma_proto::v1 as pb;
     use omma_proto::v1::attribute_value::Kind;
     use omma_proto::v1::new_image::Data;
     use omma_proto::v1::{AttributeValue, Embedding, NewImage, StringList, VectorSpace};
@@ -232,6 +213,7 @@ pub(crate) mod tests {
     use super::images::new_image_id;
     use super::*;
     use crate::cluster_map::Collection;
+    use crate::config::Limits;
 
     pub(crate) fn collection(dimension: u32) -> Collection {
         let field = pb::Field {

@@ -1,6 +1,4 @@
-//! Extracts what a write changes from its request and response messages.
-
-use std::any::Any;
+//! The details of a write in the audit log: what it asks to change, and what it has changed.
 
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_ID_BYTES, MAX_IDS};
@@ -9,6 +7,34 @@ use omma_proto::v1 as pb;
 use super::may_have_taken_effect;
 use crate::error::item_error_reason;
 use crate::log_format::{format_bounded, format_filter};
+
+/// What a write asks to change.
+pub(crate) enum Change<'a> {
+    /// The images with these IDs.
+    Images(Vec<&'a String>),
+    /// The images that match a filter.
+    MatchingImages(Option<&'a pb::Filter>),
+    /// The alias, field, model, node or subscription of this name, or the new name of an undeleted collection.
+    Resource(&'a str),
+    /// The state of the job with this ID.
+    Job(u64),
+    /// The deletion of a collection, which is permanent with `purge`.
+    CollectionDeletion { purge: bool },
+    /// The IDs of the nodes that a recovery from quorum loss declares lost.
+    LostNodes(&'a [u64]),
+}
+
+/// What a write has done, according to its response.
+pub(crate) enum Effect<'a> {
+    /// The result for each image.
+    ImagesWritten(&'a [pb::WriteResult]),
+    /// The number of deleted images.
+    ImagesDeleted(usize),
+    /// The ID of the started job, or 0 if none was needed.
+    JobStarted(u64),
+    /// A collection was deleted, permanently with `purge`.
+    CollectionDeleted { purge: bool },
+}
 
 /// The optional fields of an audit entry. Their size is bounded even if the request is invalid.
 #[derive(Debug, Default)]
@@ -33,35 +59,32 @@ pub(super) struct Details {
 }
 
 impl Details {
-    pub(super) fn from_request(request: &dyn Any) -> Self {
-        let ids = image_ids(request);
-        Self {
-            image_count: ids.as_ref().map(Vec::len),
-            ids: ids.iter().flatten().take(MAX_IDS).map(|id| truncate(id)).collect(),
-            filter: filter(request).map(format_filter),
-            job_id: requested_job(request),
-            resource: resource(request)
-                .filter(|name| !name.is_empty())
-                .map(|name| truncate(name)),
-            purge: request
-                .downcast_ref::<pb::DeleteCollectionRequest>()
-                .map(|deletion| deletion.purge),
-            lost_nodes: lost_nodes(request),
-            ..Self::default()
+    pub(super) fn from_change(change: Change<'_>) -> Self {
+        let mut details = Self::default();
+        match change {
+            Change::Images(ids) => {
+                details.image_count = Some(ids.len());
+                details.ids = ids.iter().take(MAX_IDS).map(|id| truncate(id)).collect();
+            }
+            Change::MatchingImages(filter) => details.filter = filter.map(format_filter),
+            Change::Resource(name) => details.resource = (!name.is_empty()).then(|| truncate(name)),
+            Change::Job(job_id) => details.job_id = Some(job_id),
+            Change::CollectionDeletion { purge } => details.purge = Some(purge),
+            Change::LostNodes([]) => {}
+            Change::LostNodes(ids) => details.lost_nodes = Some(format_bounded(|out| write!(out, "{ids:?}"))),
         }
+        details
     }
 
     /// Adds the counts and the job of a response. Returns a reason if the response says that every image has failed.
-    pub(super) fn record_response(&mut self, response: &dyn Any) -> Option<Reason> {
-        self.job_id = self.job_id.or_else(|| started_job(response));
-        if let Some(deletion) = response.downcast_ref::<pb::DeleteImagesResponse>() {
-            self.changed_count = Some(deletion.deleted_count as usize);
+    pub(super) fn record_effect(&mut self, effect: Effect<'_>) -> Option<Reason> {
+        match effect {
+            Effect::ImagesWritten(results) => return self.record_results(results),
+            Effect::ImagesDeleted(count) => self.changed_count = Some(count),
+            Effect::JobStarted(job_id) => self.job_id = (job_id != 0).then_some(job_id),
+            Effect::CollectionDeleted { purge } => self.purge = Some(purge),
         }
-        if let Some(deletion) = response.downcast_ref::<pb::DeleteCollectionResponse>() {
-            // Without a retention period, a deletion is permanent even if the request did not ask for that.
-            self.purge = Some(deletion.purge_time.is_none());
-        }
-        self.record_results(write_results(response)?)
+        None
     }
 
     fn record_results(&mut self, results: &[pb::WriteResult]) -> Option<Reason> {
@@ -92,81 +115,6 @@ impl Details {
     }
 }
 
-/// Matches a `&dyn Any` against message types. Evaluates to `Some` value of the matching arm, or to `None`.
-macro_rules! match_message {
-    ($message:ident { $($type:ident => $value:expr,)+ }) => {
-        $(if let Some($message) = $message.downcast_ref::<pb::$type>() { Some($value) } else)+ { None }
-    };
-}
-
-fn image_ids(request: &dyn Any) -> Option<Vec<&String>> {
-    match_message!(request {
-        UpsertImagesRequest => request.images.iter().map(|image| &image.id).collect(),
-        IngestImagesRequest => request.images.iter().map(|image| &image.id).collect(),
-        RestoreImagesRequest => request.images.iter().map(|image| &image.id).collect(),
-        UpdateAttributesRequest => request.updates.iter().map(|update| &update.id).collect(),
-        DeleteImagesRequest => request.ids.iter().collect(),
-        DecideDuplicatesRequest => [&request.hide, &request.keep, &request.unhide, &request.reset]
-            .into_iter()
-            .chain(request.not_duplicates.iter().map(|list| &list.ids))
-            .flatten()
-            .collect(),
-    })
-}
-
-fn filter(request: &dyn Any) -> Option<&pb::Filter> {
-    match_message!(request {
-        DeleteMatchingImagesRequest => request.filter.as_ref()?,
-        UpdateMatchingImagesRequest => request.filter.as_ref()?,
-    })
-}
-
-fn resource(request: &dyn Any) -> Option<&String> {
-    match_message!(request {
-        SetAliasRequest => &request.alias,
-        UndeleteCollectionRequest => &request.new_name,
-        DropFieldRequest => &request.field,
-        LoadModelRequest => &request.model,
-        DeleteModelRequest => &request.model,
-        DrainNodeRequest => &request.node,
-        UndrainNodeRequest => &request.node,
-        RemoveNodeRequest => &request.node,
-        CreateSubscriptionRequest => &request.subscription,
-        DeleteSubscriptionRequest => &request.subscription,
-    })
-}
-
-fn lost_nodes(request: &dyn Any) -> Option<String> {
-    let ids = &request.downcast_ref::<pb::RecoverClusterRequest>()?.lost_node_ids;
-    (!ids.is_empty()).then(|| format_bounded(|out| write!(out, "{ids:?}")))
-}
-
-fn requested_job(request: &dyn Any) -> Option<u64> {
-    match_message!(request {
-        PauseJobRequest => request.job_id,
-        ResumeJobRequest => request.job_id,
-        CancelJobRequest => request.job_id,
-    })
-}
-
-fn started_job(response: &dyn Any) -> Option<u64> {
-    let job_id = match_message!(response {
-        DeleteMatchingImagesResponse => response.job.as_ref()?.job_id,
-        UpdateMatchingImagesResponse => response.job.as_ref()?.job_id,
-        FindDuplicatesResponse => response.job.as_ref()?.job_id,
-        AddFieldResponse => response.job_id,
-    });
-    job_id.filter(|id| *id != 0)
-}
-
-fn write_results(response: &dyn Any) -> Option<&[pb::WriteResult]> {
-    match_message!(response {
-        UpsertImagesResponse => response.results.as_slice(),
-        IngestImagesResponse => response.results.as_slice(),
-        UpdateAttributesResponse => response.results.as_slice(),
-    })
-}
-
 fn truncate(name: &str) -> String {
     name[..name.floor_char_boundary(MAX_ID_BYTES)].to_owned()
 }
@@ -179,11 +127,8 @@ mod tests {
 
     #[test]
     fn an_oversized_request_is_counted_but_not_copied() {
-        let request = pb::DeleteImagesRequest {
-            ids: vec!["€".repeat(MAX_ID_BYTES); MAX_IDS + 1],
-            ..Default::default()
-        };
-        let details = Details::from_request(&request);
+        let ids = vec!["€".repeat(MAX_ID_BYTES); MAX_IDS + 1];
+        let details = Details::from_change(Change::Images(ids.iter().collect()));
         assert_eq!((details.image_count, details.ids.len()), (Some(MAX_IDS + 1), MAX_IDS));
         assert!(details.ids.iter().all(|id| id.len() <= MAX_ID_BYTES));
     }

@@ -5,9 +5,9 @@
 //! | Module | Rule | Applied by |
 //! |---|---|---|
 //! | `allowlist` | Denies the RPCs and REST routes that it does not list | The admission layer |
-//! | `writes` | Denies writes to other IDs | The code that receives a request message |
+//! | `writes` | Denies writes to other IDs | `PublicRequest::check_write_in` |
 //! | `reads` | Restricts every read that is sent to a shard group | `GroupReader` |
-//! | `responses` | Removes information about the whole collection | The code that sends a response |
+//! | `responses` | Removes information about the whole collection | `PublicResponse::redact` |
 //!
 //! `writes` and `reads` destructure their messages without `..`, so that a new field does not compile until it has been
 //! reviewed here.
@@ -22,6 +22,7 @@ use omma_common::ids::NAMESPACE_DELIMITER;
 
 pub use self::allowlist::REST_ROUTE_HEADER;
 pub(crate) use self::reads::{NamespaceView, Restrict};
+pub(crate) use self::responses::{redact_collection, redact_search};
 
 const MAX_NAME_BYTES: usize = 128;
 /// The characters that a name must not contain. `#` starts a comment in the API key file, and `*` could be mistaken for

@@ -1,7 +1,5 @@
 //! Denies writes that would affect or reveal images outside the caller's namespace.
 
-use std::any::Any;
-
 use omma_cluster::schema::values::decode_bounded;
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::ApiError;
@@ -11,25 +9,12 @@ use omma_proto_internal::v1::RenameToken;
 use super::Namespace;
 
 impl Namespace {
-    /// Checks the request message of any RPC that is not a read. The result never depends on stored images.
-    ///
-    /// # Errors
-    /// Fails with `PERMISSION_DENIED` if any part of the write is not allowed, or if its type is unknown here.
-    pub(crate) fn check_write(&self, request: &dyn Any) -> Result<(), ApiError> {
-        if let Some(request) = request.downcast_ref() {
-            self.check_upsert(request)
-        } else if let Some(request) = request.downcast_ref() {
-            self.check_ingest(request)
-        } else if let Some(request) = request.downcast_ref() {
-            self.check_update(request)
-        } else if let Some(request) = request.downcast_ref() {
-            self.check_delete(request)
-        } else {
-            Err(self.permission_error("they can only change images by ID"))
-        }
+    /// Returns the error for a write that cannot be confined to a namespace.
+    pub(crate) fn unsupported_write(&self) -> ApiError {
+        self.permission_error("they can only change images by ID")
     }
 
-    fn check_upsert(&self, request: &pb::UpsertImagesRequest) -> Result<(), ApiError> {
+    pub(crate) fn check_upsert(&self, request: &pb::UpsertImagesRequest) -> Result<(), ApiError> {
         let pb::UpsertImagesRequest {
             collection: _,
             images,
@@ -38,7 +23,7 @@ impl Namespace {
         images.iter().try_for_each(|image| self.check_image(image))
     }
 
-    fn check_ingest(&self, request: &pb::IngestImagesRequest) -> Result<(), ApiError> {
+    pub(crate) fn check_ingest(&self, request: &pb::IngestImagesRequest) -> Result<(), ApiError> {
         let pb::IngestImagesRequest {
             collection: _,
             sequence: _,
@@ -49,7 +34,7 @@ impl Namespace {
         images.iter().try_for_each(|image| self.check_image(image))
     }
 
-    fn check_update(&self, request: &pb::UpdateAttributesRequest) -> Result<(), ApiError> {
+    pub(crate) fn check_update(&self, request: &pb::UpdateAttributesRequest) -> Result<(), ApiError> {
         let pb::UpdateAttributesRequest {
             collection: _,
             updates,
@@ -73,7 +58,7 @@ impl Namespace {
         Ok(())
     }
 
-    fn check_delete(&self, request: &pb::DeleteImagesRequest) -> Result<(), ApiError> {
+    pub(crate) fn check_delete(&self, request: &pb::DeleteImagesRequest) -> Result<(), ApiError> {
         let pb::DeleteImagesRequest {
             collection: _,
             ids,
@@ -138,12 +123,6 @@ mod tests {
     use prost::Message;
 
     use super::*;
-
-    #[test]
-    fn an_unknown_write_is_denied() {
-        let request = pb::DeleteMatchingImagesRequest::default();
-        assert!(Namespace::parse("a").unwrap().check_write(&request).is_err());
-    }
 
     #[test]
     fn a_rename_token_cannot_carry_duplicate_state() {

@@ -40,6 +40,8 @@ use self::write::{WriteOutput, write_message};
 use crate::access::{AuditEvent, RejectionCost, RequestTimeout, Role};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
+use crate::api::rpc::request::PublicRequest;
+use crate::api::rpc::response::PublicResponse;
 use crate::context::Context;
 use crate::validate;
 
@@ -268,13 +270,15 @@ impl IngestState {
         }
 
         check_image_count(&message)?;
-        self.context.caller.authorize_write(&message)?;
+        if let Some(namespace) = &self.context.caller.namespace {
+            message.check_write_in(namespace)?;
+        }
         detach_content(&mut message);
 
         let context = self.context.with_deadline(self.timeout.message_deadline());
         let bytes = memory_bytes(&message);
         let mut audit_event = self.audit_event();
-        audit_event.record_write(&message);
+        audit_event.record_write(|| message.describe().into_change());
         let pending = PendingMessage {
             sequence: message.sequence,
             audit_event,
@@ -346,7 +350,7 @@ impl IngestState {
 
         let output = write_result.unwrap_or_else(|error| WriteOutput::from_error(&error, pending.ids.len()));
         let response = output.into_response(pending.sequence, pending.ids, self.timeout);
-        pending.audit_event.finish(Ok(&response));
+        pending.audit_event.finish(Ok(response.effect()));
 
         let mut rejected_bytes = pending.bytes;
         for (result, size) in response.results.iter().zip(pending.image_sizes) {

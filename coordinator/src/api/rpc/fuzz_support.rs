@@ -72,7 +72,7 @@ pub(crate) fn coordinator() -> Arc<Coordinator> {
     Arc::new(Coordinator::new(cluster, Limits::default(), authenticator, shutdown))
 }
 
-fn context() -> Result<Context, ApiError> {
+pub(crate) fn context() -> Result<Context, ApiError> {
     static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
     let client = ClientId(0);
     let limiters = &COORDINATOR.limiters;

@@ -15,10 +15,14 @@ use omma_common::ids::METADATA_GROUP;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{GetMetadataRequest, IdempotencyKey, MetadataRejection, SavedResponse};
-use prost::{Message, Name};
+use prost::{DecodeError, Message, Name};
 
+use super::call::{Call, ResponseFuture};
 use super::propose::propose;
-use super::request_id::build_idempotency_key;
+use super::request::PublicRequest;
+use super::request_id::{fingerprint, key_for_fingerprint};
+use super::response::PublicResponse;
+use crate::access::Scope;
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
@@ -50,29 +54,61 @@ impl_idempotent_request! {
     FinishRestoreRequest
 }
 
-/// Returns the saved response to `request`, or otherwise runs `handler` and saves its response. Errors are not saved.
-pub(super) async fn replay_or_run<Req: IdempotentRequest, Res: Message + Default, Fut>(
-    context: Context,
+/// Turns `request` into a call with `bind`. If the request has an ID, the call returns the saved response, or otherwise
+/// runs the handler and saves its response. Errors are not saved.
+pub(super) fn bind_idempotent<Req: IdempotentRequest, Res: PublicResponse + Message + Default>(
     request: Req,
-    handler: impl FnOnce(Context, Req) -> Fut,
-) -> Result<Res, ApiError>
-where
-    Fut: Future<Output = Result<Res, ApiError>>,
-{
+    bind: impl FnOnce(Req) -> Box<dyn Call>,
+) -> Box<dyn Call> {
     if request.request_id().is_empty() {
-        return handler(context, request).await;
+        return bind(request);
+    }
+    Box::new(IdempotentCall {
+        request_id: request.request_id().to_owned(),
+        fingerprint: fingerprint(&request),
+        decode_response: |bytes| Ok(Box::new(Res::decode(bytes)?)),
+        call: bind(request),
+    })
+}
+
+struct IdempotentCall {
+    request_id: String,
+    fingerprint: Bytes,
+    decode_response: fn(Bytes) -> Result<Box<dyn PublicResponse>, DecodeError>,
+    call: Box<dyn Call>,
+}
+
+impl Call for IdempotentCall {
+    fn request(&self) -> &dyn PublicRequest {
+        self.call.request()
     }
 
-    let idempotency_key = build_idempotency_key(&context, &request, request.request_id())?;
-    let response_bytes = match Box::pin(load_response(&context, &idempotency_key)).await? {
-        Some(response_bytes) => response_bytes,
-        None => {
-            let response_bytes = handler(context.clone(), request).await?.encode_to_vec();
-            Box::pin(save_response(&context, &idempotency_key, response_bytes.into())).await
-        }
-    };
-    Res::decode(response_bytes)
-        .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode the saved response: {error}")))
+    fn request_bytes(&self) -> usize {
+        self.call.request_bytes()
+    }
+
+    fn scope(&self) -> Scope<'_> {
+        self.call.scope()
+    }
+
+    fn run(self: Box<Self>, context: Context) -> ResponseFuture {
+        Box::pin(self.replay_or_run(context))
+    }
+}
+
+impl IdempotentCall {
+    async fn replay_or_run(self, context: Context) -> Result<Box<dyn PublicResponse>, ApiError> {
+        let idempotency_key = key_for_fingerprint(&context, &self.request_id, self.fingerprint)?;
+        let response_bytes = match Box::pin(load_response(&context, &idempotency_key)).await? {
+            Some(response_bytes) => response_bytes,
+            None => {
+                let response_bytes = self.call.run(context.clone()).await?.to_bytes();
+                Box::pin(save_response(&context, &idempotency_key, response_bytes.into())).await
+            }
+        };
+        (self.decode_response)(response_bytes)
+            .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode the saved response: {error}")))
+    }
 }
 
 async fn load_response(context: &Context, idempotency_key: &IdempotencyKey) -> Result<Option<Bytes>, ApiError> {

@@ -1,14 +1,18 @@
 //! The infrastructure that all RPCs share: the table that maps each RPC to its handler, the steps that run around each
 //! handler (such as authorization and logging), idempotent retries, and Raft proposals to change the cluster metadata.
 
+pub(super) mod call;
+mod codec;
 #[cfg(any(test, fuzzing))]
 pub(super) mod fuzz_support;
 mod idempotency;
 pub(super) mod model_files;
 pub(super) mod propose;
+mod query_summary;
 pub(super) mod rejections;
-mod request_cost;
+pub(super) mod request;
 pub(super) mod request_id;
+pub(super) mod response;
 mod slow_query;
 pub(super) mod table;
 pub(crate) mod transport_errors;

@@ -147,15 +147,29 @@ pub(crate) fn build_idempotency_key<R: Name>(
     request: &R,
     request_id: &str,
 ) -> Result<IdempotencyKey, ApiError> {
-    validate::request_id(request_id)?;
+    key_for_fingerprint(context, request_id, fingerprint(request))
+}
+
+/// Returns a digest of the type and the content of `request`.
+pub(super) fn fingerprint<R: Name>(request: &R) -> Bytes {
     let hash = blake3::Hasher::new()
         .update(R::NAME.as_bytes())
         .update(&request.encode_to_vec())
         .finalize();
+    Bytes::copy_from_slice(&hash.as_bytes()[..DIGEST_BYTES])
+}
+
+/// Validates `request_id`, and returns the idempotency key of a request with this [`fingerprint`].
+pub(super) fn key_for_fingerprint(
+    context: &Context,
+    request_id: &str,
+    fingerprint: Bytes,
+) -> Result<IdempotencyKey, ApiError> {
+    validate::request_id(request_id)?;
     Ok(IdempotencyKey {
         // All metadata changes of a caller share one namespace of request IDs, so the hashed collection name is empty.
         caller: context.caller.stable_hash(""),
         request_id: request_id_or_new(request_id),
-        fingerprint: hash.as_bytes()[..DIGEST_BYTES].to_vec().into(),
+        fingerprint,
     })
 }

@@ -1,19 +1,17 @@
 //! The slow-query log: who sent a query that took at least `--slow-query-ms`, what it asked for, and where the time
 //! went.
 
-mod summary;
-
-use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry;
-use omma_proto::v1::{SearchResponse, SearchTimings};
+use omma_proto::v1::SearchTimings;
 use omma_server::log_limit::{LogLimit, LogPermit};
 use parking_lot::Mutex;
 
-use self::summary::QuerySummary;
+use super::query_summary::QuerySummary;
+use super::request::PublicRequest;
 use crate::access::{CANCELLED, Namespace};
 use crate::context::Context;
 use crate::metrics::SLOW_QUERIES;
@@ -24,7 +22,7 @@ use crate::node_latency::NodeLatency;
 pub(super) struct QueryTimer<'a> {
     context: &'a Context,
     collection: &'a str,
-    request: &'a (dyn Any + Sync),
+    request: &'a dyn PublicRequest,
     /// How long the request waited for its client's share of the coordinator.
     queue_time: Duration,
     pub(super) node_latency: Arc<Mutex<NodeLatency>>,
@@ -33,7 +31,7 @@ pub(super) struct QueryTimer<'a> {
 }
 
 impl<'a> QueryTimer<'a> {
-    pub(super) fn new(context: &'a Context, collection: &'a str, request: &'a (dyn Any + Sync)) -> Self {
+    pub(super) fn new(context: &'a Context, collection: &'a str, request: &'a dyn PublicRequest) -> Self {
         Self {
             context,
             collection,
@@ -45,14 +43,10 @@ impl<'a> QueryTimer<'a> {
         }
     }
 
-    pub(super) fn record_response(&mut self, response: Result<&dyn Any, &ApiError>) {
-        self.outcome = Some(response.err().map_or("OK", |error| error.reason.name()));
-        if let Some(search) = response
-            .ok()
-            .and_then(|response| response.downcast_ref::<SearchResponse>())
-        {
-            self.timings = search.timings.unwrap_or_default();
-        }
+    /// Records the request's error, or the timings of its response.
+    pub(super) fn record_outcome(&mut self, outcome: Result<Option<SearchTimings>, &ApiError>) {
+        self.outcome = Some(outcome.err().map_or("OK", |error| error.reason.name()));
+        self.timings = outcome.ok().flatten().unwrap_or_default();
     }
 
     fn log(&self, summary: &QuerySummary, latency: Duration, skipped: Option<u64>) {
@@ -100,7 +94,7 @@ impl Drop for QueryTimer<'_> {
         if millis(latency) < self.context.coordinator.limits.slow_query_ms {
             return;
         }
-        let Some(summary) = QuerySummary::from_request(self.request) else {
+        let Some(summary) = self.request.describe().into_query() else {
             return;
         };
 

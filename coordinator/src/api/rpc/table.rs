@@ -5,20 +5,26 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::{Request, Response};
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_proto::codec::CheckedCodec;
 use prost::{Message, Name};
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
+use tonic::codec::Codec;
 use tonic::server::Grpc;
 use tower::service_fn;
 
 use super::Api;
+use super::call::{CollectionCall, PlainCall, ScopeFn};
+use super::codec::{DecodedCall, UnaryCodec};
 #[cfg(any(test, fuzzing))]
 use super::fuzz_support;
-use super::idempotency::{self, IdempotentRequest};
-use super::unary::{self, RpcInfo, ScopeFn};
+use super::idempotency::{IdempotentRequest, bind_idempotent};
+use super::request::PublicRequest;
+use super::response::PublicResponse;
+use super::unary::{self, RpcInfo};
 use crate::access::Role;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -86,7 +92,7 @@ impl RpcTable {
     }
 
     /// Adds a unary RPC. `scope` returns the resource that a request accesses, for which the caller must have `role`.
-    pub(crate) fn unary<Req: ApiMessage, Res: ApiMessage, Fut>(
+    pub(crate) fn unary<Req: ApiMessage + PublicRequest, Res: ApiMessage + PublicResponse, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Req) -> Fut,
@@ -95,7 +101,7 @@ impl RpcTable {
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        let serve = serve_unary(scope, handler);
+        let serve = serve_unary(UnaryCodec::new(move |request| PlainCall::new(request, scope, handler)));
         self.add::<Req>(
             role,
             serve,
@@ -104,8 +110,8 @@ impl RpcTable {
         )
     }
 
-    /// Adds a unary RPC whose handler receives the resolved collection. See [`unary::in_collection`].
-    pub(crate) fn unary_in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
+    /// Adds a unary RPC whose handler receives the resolved collection. See [`CollectionCall`].
+    pub(crate) fn unary_in_collection<Req: ApiMessage + PublicRequest, Res: ApiMessage + PublicResponse, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
@@ -114,9 +120,9 @@ impl RpcTable {
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        let serve = serve_unary(scope, move |context, message| {
-            unary::in_collection(context, message, scope, handler)
-        });
+        let serve = serve_unary(UnaryCodec::new(move |request| {
+            CollectionCall::new(request, scope, handler)
+        }));
         self.add::<Req>(
             role,
             serve,
@@ -125,8 +131,12 @@ impl RpcTable {
         )
     }
 
-    /// Adds a unary RPC whose response is saved and replayed to retries. See [`idempotency`].
-    pub(crate) fn idempotent<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
+    /// Adds a unary RPC whose response is saved and replayed to retries. See [`super::idempotency`].
+    pub(crate) fn idempotent<
+        Req: ApiMessage + PublicRequest + IdempotentRequest,
+        Res: ApiMessage + PublicResponse,
+        Fut,
+    >(
         &mut self,
         role: Role,
         handler: fn(Context, Req) -> Fut,
@@ -135,18 +145,23 @@ impl RpcTable {
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
+        let codec = UnaryCodec::new(move |request| {
+            bind_idempotent::<Req, Res>(request, |request| PlainCall::new(request, scope, handler))
+        });
         self.add::<Req>(
             role,
-            serve_unary(scope, move |context, message| {
-                idempotency::replay_or_run(context, message, handler)
-            }),
+            serve_unary(codec),
             #[cfg(any(test, fuzzing))]
             fuzz_support::handler(handler),
         )
     }
 
     /// Combines [`Self::idempotent`] and [`Self::unary_in_collection`].
-    pub(crate) fn idempotent_in_collection<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
+    pub(crate) fn idempotent_in_collection<
+        Req: ApiMessage + PublicRequest + IdempotentRequest,
+        Res: ApiMessage + PublicResponse,
+        Fut,
+    >(
         &mut self,
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
@@ -155,12 +170,12 @@ impl RpcTable {
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        let run_handler = move |context, message| unary::in_collection(context, message, scope, handler);
+        let codec = UnaryCodec::new(move |request| {
+            bind_idempotent::<Req, Res>(request, |request| CollectionCall::new(request, scope, handler))
+        });
         self.add::<Req>(
             role,
-            serve_unary(scope, move |context, message| {
-                idempotency::replay_or_run(context, message, run_handler)
-            }),
+            serve_unary(codec),
             #[cfg(any(test, fuzzing))]
             fuzz_support::wrap_collection_handler(handler),
         )
@@ -216,25 +231,24 @@ impl RpcEntryBuilder<'_> {
     }
 }
 
-fn serve_unary<Req: ApiMessage, Res: ApiMessage, Fut>(
-    scope: ScopeFn<Req>,
-    handler: impl Fn(Context, Req) -> Fut + Copy + Send + Sync + 'static,
-) -> Box<ServeFn>
-where
-    Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
-{
+fn serve_unary(codec: UnaryCodec) -> Box<ServeFn> {
     Box::new(move |api, rpc_info, request| {
-        let mut grpc = grpc_server(&api);
-        let service = service_fn(move |request| -> BoxFuture<'static, _> {
-            Box::pin(unary::serve(api.clone(), rpc_info, request, scope, handler))
+        let mut grpc = with_message_limits(&api, codec.clone());
+        let service = service_fn(move |request: tonic::Request<DecodedCall>| -> BoxFuture<'static, _> {
+            let response = unary::serve(api.clone(), rpc_info, request.map(|decoded| decoded.0));
+            Box::pin(response.map_ok(|response| response.map(|message| message.to_bytes())))
         });
         Box::pin(async move { grpc.unary(service, request).await })
     })
 }
 
-/// Returns a gRPC server codec that enforces the message limits.
+/// Returns the gRPC server of a streaming RPC.
 pub(crate) fn grpc_server<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
-    let grpc = Grpc::new(CheckedCodec::default()).max_encoding_message_size(MAX_MESSAGE_BYTES);
+    with_message_limits(api, CheckedCodec::default())
+}
+
+fn with_message_limits<C: Codec>(api: &Api, codec: C) -> Grpc<C> {
+    let grpc = Grpc::new(codec).max_encoding_message_size(MAX_MESSAGE_BYTES);
     grpc.max_decoding_message_size(api.0.limits.max_message_bytes)
 }
 

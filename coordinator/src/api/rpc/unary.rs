@@ -1,29 +1,19 @@
-//! The steps that surround the handler of every unary RPC: authorization, the deadline, resolving the collection, and
-//! logging.
+//! The steps that surround the handler of every unary RPC: authorization, admission, the deadline and logging.
 
-use std::any::Any;
-use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::{rpc_span, telemetry};
 use omma_server::log_limit::{LogLimit, LogPermit};
-use prost::Message;
 use tonic::{Request, Response};
 
-use super::request_cost::scheduler_permits;
-use super::slow_query::QueryTimer;
+use super::call::Call;
+use super::response::PublicResponse;
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, RejectionCost, RequestMemory, RequestTimeout, Scope, WorkKind};
-use crate::cluster_map::Collection;
+use crate::access::{AuditEvent, RejectionCost, RequestMemory, RequestTimeout, WorkKind};
 use crate::context::Context;
 use crate::metrics::count_request;
-use crate::node_latency::NODE_LATENCY;
-use crate::validate;
-
-/// Extracts the scope from a request message: the collection, or other resource, that the request accesses.
-pub(crate) type ScopeFn<Req> = fn(&Req) -> Scope<'_>;
 
 /// The properties of an RPC that logging and scheduling need.
 #[derive(Debug, Clone, Copy)]
@@ -32,23 +22,18 @@ pub(crate) struct RpcInfo {
     pub(crate) is_read: bool,
 }
 
-/// Serves one request: checks the caller's access to its scope, runs `handler` within the deadline, and logs the
+/// Serves one request: checks the caller's access to its scope, runs its handler within the deadline, and logs the
 /// outcome.
-pub(crate) async fn serve<Req: Message + 'static, Res: Message + 'static, Fut>(
+pub(crate) async fn serve<Res: PublicResponse + ?Sized>(
     api: Api,
     RpcInfo { name: rpc, is_read }: RpcInfo,
-    request: Request<Req>,
-    scope: ScopeFn<Req>,
-    handler: impl FnOnce(Context, Req) -> Fut,
-) -> RpcResult<Res>
-where
-    Fut: Future<Output = Result<Res, ApiError>>,
-{
+    request: Request<Box<dyn Call<Res>>>,
+) -> RpcResult<Box<Res>> {
     let context = Context::new(&api.0, &request)?;
     let timeout = RequestTimeout::from_request(&request);
-    let message = request.into_inner();
-    let scope = scope(&message);
-    let bytes = message.encoded_len();
+    let call = request.into_inner();
+    let scope = call.scope();
+    let bytes = call.request_bytes();
 
     let collection = context.collection_name_for_audit(scope);
     rpc_span::record_collection_name(&collection);
@@ -56,18 +41,18 @@ where
     if is_read {
         audit_event.record_read();
     } else {
-        audit_event.record_write(&message);
+        audit_event.record_write(|| call.request().describe().into_change());
     }
 
-    let authorization = match context.authorize(&scope) {
-        Ok(()) if !is_read => context.caller.authorize_write(&message),
-        result => result,
+    let authorization = match (context.authorize(&scope), &context.caller.namespace) {
+        (Ok(()), Some(namespace)) if !is_read => call.request().check_write_in(namespace),
+        (result, _) => result,
     };
     let response = match authorization {
         Ok(()) => {
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
-            let permit_count = scheduler_permits(&message);
-            let run_handler = || handler(context.clone(), message);
+            let permit_count = call.request().cost();
+            let run_handler = || call.run(context.clone());
             let scheduler = &api.0.limiters.scheduler;
             let task = scheduler.run_with_permits(context.client.0, work_kind, permit_count, run_handler);
             context.deadline.run(rpc, task).await.flatten()
@@ -77,58 +62,30 @@ where
     // Charge the response to the memory budget only for reads. A write has already been applied, so it must not fail
     // now for lack of memory.
     let response = response
-        .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
+        .and_then(|response| {
+            check_size(response.encoded_size(), is_read.then_some(&context.memory))?;
+            Ok(response)
+        })
         .map_err(|error| timeout.add_limit_to_error(error));
 
     log_outcome(rpc, context.started_at.elapsed(), response.as_ref().err());
     let outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
     count_request(context.caller.tenant.as_deref(), outcome);
-    audit_event.finish(response.as_ref().map(|response| response as &dyn Any));
+    audit_event.finish(response.as_deref().map(PublicResponse::effect));
 
     // Delay the error response to throttle clients that retry too early or send large invalid requests.
     if let Err(error) = &response {
         context.delay_rejection(RejectionCost::from_error(error, bytes)).await;
     }
     let mut response = response?;
-    context.caller.redact_response(&mut response);
+    if context.caller.namespace.is_some() {
+        response.redact();
+    }
     Ok(Response::new(response))
 }
 
-/// Resolves the request's collection, and runs `handler` with it. Runs the handler again if it failed because the
-/// cached collection was stale. Logs the request if it is a slow query.
-pub(crate) async fn in_collection<Req: Sync + 'static, Res: 'static, Fut>(
-    context: Context,
-    message: Req,
-    scope: ScopeFn<Req>,
-    handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
-) -> Result<Res, ApiError>
-where
-    Fut: Future<Output = Result<Res, ApiError>>,
-{
-    let message = Arc::new(message);
-    let scope = scope(&message);
-    validate::resource_name("collection", scope.collection_name())?;
-    validate::batch_size(&*message, &context.coordinator.limits)?;
-
-    let mut timer = Box::new(QueryTimer::new(&context, scope.collection_name(), &*message));
-    let attempts = async {
-        let mut collection = context.collection(scope).await?;
-        loop {
-            match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
-                // If the collection was not stale, `reload_collection` fails with `error`, which ends the loop.
-                Err(error) => collection = context.reload_collection(scope, &collection, error).await?,
-                response => return response,
-            }
-        }
-    };
-    let response = NODE_LATENCY.scope(Arc::clone(&timer.node_latency), attempts).await;
-    timer.record_response(response.as_ref().map(|response| response as &dyn Any));
-    response
-}
-
 /// Rejects a response that exceeds the gRPC message limit, and charges its size to `memory`, if given.
-fn check_size<Res: Message>(response: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
-    let bytes = response.encoded_len();
+fn check_size(bytes: usize, memory: Option<&RequestMemory>) -> Result<(), ApiError> {
     let limit = MAX_MESSAGE_BYTES;
     if bytes > limit {
         let message = format!("the response has {bytes} bytes, but the limit is {limit}: request less at once");
@@ -138,7 +95,7 @@ fn check_size<Res: Message>(response: Res, memory: Option<&RequestMemory>) -> Re
     if let Some(memory) = memory {
         memory.reserve_response(bytes)?;
     }
-    Ok(response)
+    Ok(())
 }
 
 /// Logs the outcome of a request: internal errors and data loss as rate-limited warnings, everything else at `debug`.

@@ -27,8 +27,9 @@ use super::manage;
 use crate::access::{Role, Scope, WorkKind};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
+use crate::api::rpc::call::{Call, CollectionCall, ScopeFn};
 use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc_server};
-use crate::api::rpc::unary::{self, RpcInfo, ScopeFn};
+use crate::api::rpc::unary::{self, RpcInfo};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::metrics::EVENTS_DELIVERED;
@@ -210,10 +211,7 @@ async fn follow(
     });
 
     let list_request = request.get_ref().clone();
-    let handler = |context, message| unary::in_collection(context, message, REQUEST_SCOPE, list);
-    let first_page = unary::serve(api, rpc, request, REQUEST_SCOPE, handler)
-        .await?
-        .into_inner();
+    let first_page = *unary::serve(api, rpc, request.map(list_call)).await?.into_inner();
 
     let EventCursor {
         collection_uid,
@@ -249,6 +247,10 @@ async fn follow(
         .map_ok(to_message)
         .map_err(Status::from);
     Ok(Response::new(messages.boxed()))
+}
+
+fn list_call(request: pb::ListEventsRequest) -> Box<dyn Call<pb::ListEventsResponse>> {
+    CollectionCall::new(request, REQUEST_SCOPE, list)
 }
 
 /// The state of a stream after its first page.
@@ -291,7 +293,7 @@ impl EventStream {
                 });
             }
 
-            let read_page = || unary::in_collection(context, self.request.clone(), REQUEST_SCOPE, list);
+            let read_page = || list_call(self.request.clone()).run(context);
             let scheduler = &self.context.coordinator.limiters.scheduler;
             let page = match scheduler.run(self.context.client.0, WorkKind::Read, read_page).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
@@ -299,7 +301,7 @@ impl EventStream {
                     self.notifications.mark_changed();
                     continue;
                 }
-                page => page?,
+                page => *page?,
             };
 
             // The stream's send buffer never shrinks, so keep memory reserved for the largest page so far until the
