@@ -162,7 +162,8 @@ impl LocalApi {
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let scheduler = &self.limiters.scheduler;
-        scheduler.run(client.0, WorkKind::Parsing, || async { parse() }).await
+        scheduler.wait_for_turn(client.0, WorkKind::Parsing).await;
+        parse()
     }
 
     /// Returns the name of the collection that `name` is an alias of, or else `name`. It does not check access.

@@ -30,7 +30,6 @@ const MAX_DECODED_FIELDS: u32 = 1 << 17;
 /// The maximum number of error responses that are delayed at the same time, because each takes memory. Beyond this
 /// number, requests are rejected without a delay.
 const MAX_DELAYED_REJECTIONS: usize = 8_192;
-const SCHEDULER_PERMITS_PER_CORE: u32 = 8;
 const MAX_CONCURRENT_TRAININGS: usize = 2;
 const MAX_QUEUED_TRAININGS: usize = 64;
 
@@ -69,7 +68,7 @@ impl Limiters {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),
             rejections: RejectionThrottle::default(),
-            scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
+            scheduler: FairScheduler::new(core_count()),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
             large_transfers: ClientSemaphores::new(1),
             read_field_permits: ClientSemaphores::new(MAX_DECODED_FIELDS),

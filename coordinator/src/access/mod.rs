@@ -35,7 +35,7 @@ pub use namespace::REST_ROUTE_HEADER;
 pub(crate) use namespace::{Namespace, Restrict, redact_collection, redact_search};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
-pub(crate) use scheduler::WorkKind;
+pub(crate) use scheduler::{SMALL_REQUEST_COST, WorkKind};
 pub(crate) use scope::Scope;
 
 use jwt::TokenValidator;

@@ -1,24 +1,23 @@
-//! Limits how many requests of one client compete for the CPU at the same time.
+//! Keeps the requests of one client from filling the run queues of the worker threads.
 //!
-//! Tokio's worker threads run tasks first in, first out, both on the coordinator and on the shard nodes. Without this
-//! limit, a request would queue behind all requests of a client that floods the server, each time that it is woken up.
-//! An expensive request takes several permits, so that a few of them cannot keep all threads of the servers busy.
-
-use std::time::Duration;
+//! Tokio runs tasks first in, first out. Without this module, a request would queue behind all requests of a client
+//! that floods the server, each time that it is woken up.
+//!
+//! Each request takes permits of its client, as many as it costs, and holds them for one pass through the run queue.
+//! A client can therefore start only a few requests in each pass. That delays nothing while the workers are idle, and
+//! it does not limit the requests that wait for something else, such as the encoder, an election or an event.
+//!
+//! A large read holds its permits until it ends, because a few of them keep all threads of the shard nodes busy too.
 
 use omma_server::fair::ClientSemaphores;
-use parking_lot::Mutex;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::OwnedSemaphorePermit;
 
-/// A request that is still running after this time releases its permits. It is probably not using the CPU, but waiting
-/// for the image encoder or for a leader election.
-const TIME_SLICE: Duration = Duration::from_millis(25);
-/// If the time slice's timer fires at least this late, the worker threads are saturated. The request is then probably
-/// slow because it is waiting for the CPU, so it keeps its permits for another time slice.
-const SATURATION_LAG: Duration = Duration::from_millis(5);
-
-/// A client needs no permits once it has been the only client for this long.
-const SOLE_CLIENT_PERIOD: Duration = Duration::from_hours(1);
+/// The cost of a request that reads few images or none.
+pub(crate) const SMALL_REQUEST_COST: usize = 1;
+/// A client's permits for each core. No request is charged more, so that large reads can use all cores.
+const PERMITS_PER_CORE: usize = 8;
+/// Even on one core, two large reads can run, so that one computes while the other waits for the network.
+const MIN_CORES: usize = 2;
 
 /// The kind of work. Each kind has separate permits, so that reads do not wait for writes.
 #[derive(Debug, Clone, Copy)]
@@ -30,138 +29,95 @@ pub(crate) enum WorkKind {
 
 #[derive(Debug)]
 pub(crate) struct FairScheduler {
-    /// Indexed by the kind of work.
-    semaphores: [ClientSemaphores; 3],
-    activity: Mutex<Activity>,
-}
-
-#[derive(Debug, Default)]
-struct Activity {
-    last_client: Option<u64>,
-    /// The time of the most recent request whose client differed from that of the preceding request.
-    last_client_change: Option<Instant>,
+    /// The permits for small requests, indexed by the kind of work.
+    small_requests: [ClientSemaphores; 3],
+    /// Large requests have separate permits, so that small ones do not wait for them to end.
+    large_requests: ClientSemaphores,
 }
 
 impl FairScheduler {
-    pub(super) fn new(permits_per_client: u32) -> Self {
+    pub(super) fn new(cores: usize) -> Self {
+        let permits = (PERMITS_PER_CORE * cores.max(MIN_CORES)) as u32;
         Self {
-            semaphores: [permits_per_client; 3].map(ClientSemaphores::new),
-            activity: Mutex::default(),
+            small_requests: [permits; 3].map(ClientSemaphores::new),
+            large_requests: ClientSemaphores::new(permits),
         }
     }
 
-    /// Records a request from `client`, and returns whether no other client has been active recently.
-    fn is_sole_client(&self, client: u64) -> bool {
-        let mut activity = self.activity.lock();
-        let previous_client = activity.last_client.replace(client);
-        if previous_client.is_some_and(|previous| previous != client) {
-            activity.last_client_change = Some(Instant::now());
+    /// Waits until `client` may start a request of this `cost`. The caller must apply a timeout, and keep the returned
+    /// permits until the request ends.
+    pub(crate) async fn admit(&self, client: u64, kind: WorkKind, cost: usize) -> Option<OwnedSemaphorePermit> {
+        if cost > SMALL_REQUEST_COST {
+            let permits = self.large_requests.acquire(client, cost.min(PERMITS_PER_CORE)).await;
+            tokio::task::yield_now().await;
+            return permits;
         }
-        activity
-            .last_client_change
-            .is_none_or(|time| time.elapsed() > SOLE_CLIENT_PERIOD)
+        self.wait_for_turn(client, kind).await;
+        None
     }
 
-    /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
-    pub(crate) async fn run<F: Future>(&self, client: u64, kind: WorkKind, task: impl FnOnce() -> F) -> F::Output {
-        self.run_with_permits(client, kind, 1, task).await
-    }
-
-    /// Runs `task` as soon as `client` has `permit_count` free permits. A task that asks for more permits than a client
-    /// has takes all of them. The caller must apply a timeout.
-    pub(crate) async fn run_with_permits<F: Future>(
-        &self,
-        client: u64,
-        kind: WorkKind,
-        permit_count: usize,
-        task: impl FnOnce() -> F,
-    ) -> F::Output {
-        if self.is_sole_client(client) {
-            return task().await;
-        }
-
-        let permits = self.semaphores[kind as usize].acquire(client, permit_count).await;
-        // Yield once while holding the permits. A task that never awaits would otherwise release them before the
-        // next task asks for one, so the permits would never run out, and the client would not be limited.
+    /// Waits until `client` may start a small piece of work.
+    pub(crate) async fn wait_for_turn(&self, client: u64, kind: WorkKind) {
+        let semaphores = &self.small_requests[kind as usize];
+        let _permit = semaphores.acquire(client, SMALL_REQUEST_COST).await;
         tokio::task::yield_now().await;
-        let mut task = std::pin::pin!(task());
-        loop {
-            let slice_end = Instant::now() + TIME_SLICE;
-            match timeout_at(slice_end, &mut task).await {
-                Ok(output) => return output,
-                // The timer fired on time, so the CPU is not the bottleneck. Continue without the permits.
-                Err(_) if slice_end.elapsed() < SATURATION_LAG => break,
-                // The timer fired late, so the CPU is saturated. Keep the permits.
-                Err(_) => {}
-            }
-        }
-        drop(permits);
-        task.await
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::future::{join_all, pending, ready};
+    use std::pin::pin;
+    use std::sync::Arc;
+
+    use futures::future::join_all;
     use futures::poll;
+    use parking_lot::Mutex;
 
     use super::*;
 
-    fn scheduler_with_two_clients() -> FairScheduler {
-        let scheduler = FairScheduler::new(2);
-        assert!(
-            scheduler.is_sole_client(1)
-                && scheduler.is_sole_client(1)
-                && !scheduler.is_sole_client(2)
-                && !scheduler.is_sole_client(2)
-        );
-        scheduler
-    }
+    const CORES: usize = 2;
 
     #[tokio::test]
-    async fn slow_tasks_block_only_their_own_client_and_only_while_workers_are_saturated() {
-        let scheduler = scheduler_with_two_clients();
-        let quick_task = |client, work| Box::pin(scheduler.run(client, work, || ready(())));
-        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, WorkKind::Read, pending::<()>)));
-        let mut queued_task = quick_task(1, WorkKind::Read);
-        for _ in 0..3 {
-            assert!(poll!(&mut stuck_tasks).is_pending() && poll!(&mut queued_task).is_pending());
-            tokio::join!(quick_task(2, WorkKind::Read), quick_task(1, WorkKind::Write));
-            // Simulate saturation by polling the stuck tasks well after the end of their time slice.
-            tokio::time::sleep(TIME_SLICE + 2 * SATURATION_LAG).await;
-        }
-        tokio::select! {
-            () = queued_task => {}
-            _ = stuck_tasks => unreachable!(),
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_expensive_task_delays_only_its_own_client_and_only_for_one_time_slice() {
-        for permit_count in [2, usize::MAX] {
-            let scheduler = scheduler_with_two_clients();
-            let start = Instant::now();
-            let waiting_time = |client| scheduler.run(client, WorkKind::Read, move || ready(start.elapsed()));
-            let expensive_task = scheduler.run_with_permits(1, WorkKind::Read, permit_count, pending::<()>);
-
-            tokio::select! {
-                biased;
-                () = expensive_task => unreachable!(),
-                times = join_all([1, 2].map(waiting_time)) => assert_eq!(times, [TIME_SLICE, Duration::ZERO]),
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn tasks_that_never_await_are_limited_too() {
-        let scheduler = scheduler_with_two_clients();
-        let order = &std::cell::RefCell::new(Vec::new());
-        let task = |client| {
-            scheduler.run(client, WorkKind::Read, move || async move {
-                order.borrow_mut().push(client)
+    async fn another_client_overtakes_a_flood_of_tasks_that_never_await() {
+        let scheduler = Arc::new(FairScheduler::new(CORES));
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let spawn = |client| {
+            let scheduler = Arc::clone(&scheduler);
+            let order = Arc::clone(&order);
+            tokio::spawn(async move {
+                scheduler.wait_for_turn(client, WorkKind::Read).await;
+                order.lock().push(client);
             })
         };
-        join_all([1; 20].into_iter().chain([2]).map(task)).await;
-        assert!(order.borrow()[..10].contains(&2), "{order:?}");
+
+        join_all([1; 500].into_iter().chain([2]).map(spawn)).await;
+
+        let position = order.lock().iter().position(|client| *client == 2).unwrap();
+        assert!(position <= 3 * CORES * PERMITS_PER_CORE, "{position} tasks ran first");
+    }
+
+    #[tokio::test]
+    async fn running_small_requests_hold_no_permits() {
+        let scheduler = FairScheduler::new(CORES);
+        for kind in [WorkKind::Read, WorkKind::Write] {
+            assert!(scheduler.admit(1, kind, SMALL_REQUEST_COST).await.is_none());
+        }
+    }
+
+    #[tokio::test]
+    async fn large_reads_delay_only_the_large_reads_of_their_own_client() {
+        let scheduler = FairScheduler::new(CORES);
+        let large_read = |client| scheduler.admit(client, WorkKind::Read, usize::MAX);
+        let mut running = join_all([1; CORES].map(large_read)).await;
+
+        let mut queued = pin!(large_read(1));
+        for _ in 0..3 {
+            assert!(poll!(&mut queued).is_pending());
+            assert!(large_read(2).await.is_some());
+            scheduler.admit(1, WorkKind::Read, SMALL_REQUEST_COST).await;
+        }
+
+        running.pop();
+        assert!(queued.await.is_some());
     }
 }

@@ -7,11 +7,8 @@ use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
 
 use super::query_summary::QuerySummary;
-use crate::access::{Change, Namespace};
+use crate::access::{Change, Namespace, SMALL_REQUEST_COST};
 use crate::config::Limits;
-
-/// The cost of a request that reads few images or none.
-const SMALL_REQUEST_COST: usize = 1;
 
 /// The request message of a public RPC. Its methods run before validation, so the request may be invalid and huge.
 pub(crate) trait PublicRequest: Send + Sync + 'static {

@@ -51,10 +51,11 @@ pub(crate) async fn serve<Res: PublicResponse + ?Sized>(
     let response = match authorization {
         Ok(()) => {
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
-            let permit_count = call.request().cost();
-            let run_handler = || call.run(context.clone());
-            let scheduler = &api.0.limiters.scheduler;
-            let task = scheduler.run_with_permits(context.client.0, work_kind, permit_count, run_handler);
+            let cost = call.request().cost();
+            let task = async {
+                let _permits = api.0.limiters.scheduler.admit(context.client.0, work_kind, cost).await;
+                call.run(context.clone()).await
+            };
             context.deadline.run(rpc, task).await.flatten()
         }
         Err(error) => Err(error),

@@ -293,9 +293,9 @@ impl EventStream {
                 });
             }
 
-            let read_page = || list_call(self.request.clone()).run(context);
             let scheduler = &self.context.coordinator.limiters.scheduler;
-            let page = match scheduler.run(self.context.client.0, WorkKind::Read, read_page).await {
+            scheduler.wait_for_turn(self.context.client.0, WorkKind::Read).await;
+            let page = match list_call(self.request.clone()).run(context).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
                     self.notifications.mark_changed();

@@ -4,7 +4,8 @@ use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_K;
 use omma_proto::v1 as pb;
 
-use super::{Description, PublicRequest, SMALL_REQUEST_COST};
+use super::{Description, PublicRequest};
+use crate::access::SMALL_REQUEST_COST;
 use crate::api::rpc::query_summary::QuerySummary;
 use crate::config::Limits;
 use crate::validate;

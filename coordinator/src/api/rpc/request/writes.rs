@@ -3,8 +3,8 @@
 use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
 
-use super::{Description, PublicRequest, SMALL_REQUEST_COST};
-use crate::access::{Change, Namespace};
+use super::{Description, PublicRequest};
+use crate::access::{Change, Namespace, SMALL_REQUEST_COST};
 use crate::config::Limits;
 use crate::validate;
 
