@@ -27,6 +27,12 @@ struct Usage {
     by_client: HashMap<u64, usize>,
 }
 
+#[derive(Clone, Copy)]
+enum Priority {
+    Normal,
+    Low,
+}
+
 /// A client's reservation in a [`FairQuota`]. It is released on drop.
 #[derive(Debug)]
 pub struct QuotaGuard {
@@ -69,19 +75,31 @@ impl FairQuota {
         guard.try_grow(size).then_some(guard)
     }
 
-    /// Returns whether [`FairQuota::try_reserve`] would currently succeed.
-    pub fn has_room(&self, client: u64, size: usize) -> bool {
-        self.allows(&self.used.lock(), client, size)
+    /// Reserves `size` for work that can wait. A client's share ends at about a third of the total instead of half,
+    /// which leaves room for its own urgent work.
+    pub fn try_reserve_low_priority(self: &Arc<Self>, client: u64, size: usize) -> Option<QuotaGuard> {
+        let mut guard = self.empty_reservation(client);
+        guard.try_grow_at(Priority::Low, size).then_some(guard)
     }
 
-    /// Whether `size` is free, and `client` is within its fair share: it holds no more than the free capacity.
-    fn allows(&self, used: &Usage, client: u64, size: usize) -> bool {
+    /// Returns whether [`FairQuota::try_reserve`] would currently succeed.
+    pub fn has_room(&self, client: u64, size: usize) -> bool {
+        self.allows(&self.used.lock(), client, Priority::Normal, size)
+    }
+
+    /// Whether `size` is free, and `client` is within its fair share: it holds no more than the free capacity, or half
+    /// of that at a low priority.
+    fn allows(&self, used: &Usage, client: u64, priority: Priority, size: usize) -> bool {
         let free = self.total - used.sum;
+        let share = match priority {
+            Priority::Normal => free,
+            Priority::Low => free / 2,
+        };
         size <= free
             && used
                 .by_client
                 .get(&client)
-                .is_none_or(|held_amount| *held_amount <= free)
+                .is_none_or(|held_amount| *held_amount <= share)
     }
 }
 
@@ -89,8 +107,12 @@ impl QuotaGuard {
     /// Extends the reservation by `size`. Returns `false` and changes nothing if that much is not free or the client is
     /// over its fair share.
     pub fn try_grow(&mut self, size: usize) -> bool {
+        self.try_grow_at(Priority::Normal, size)
+    }
+
+    fn try_grow_at(&mut self, priority: Priority, size: usize) -> bool {
         let mut used = self.quota.used.lock();
-        let is_allowed = self.quota.allows(&used, self.client, size);
+        let is_allowed = self.quota.allows(&used, self.client, priority, size);
         if is_allowed && size > 0 {
             used.sum += size;
             *used.by_client.entry(self.client).or_default() += size;
@@ -235,6 +257,19 @@ mod tests {
         assert!(quota.try_reserve(2, 1).is_none() && quota.try_reserve(3, 11).is_none());
         drop((first, other));
         assert_eq!(quota.used(), 0);
+    }
+
+    #[test]
+    fn low_priority_work_leaves_room_for_urgent_work_and_for_other_clients() {
+        let quota = FairQuota::new(120);
+        let fill = |client| std::iter::from_fn(|| quota.try_reserve(client, 2)).collect::<Vec<_>>();
+        let fill_low = |client| std::iter::from_fn(|| quota.try_reserve_low_priority(client, 2)).collect::<Vec<_>>();
+        let guards = [fill_low(1), fill(1), fill(2), fill_low(3)];
+        assert_eq!(guards.each_ref().map(Vec::len), [21, 10, 15, 5]);
+        // These 51 reservations of 2 leave 18 of the 120 free.
+        assert!(quota.try_reserve_low_priority(0, 19).is_none() && quota.try_reserve_low_priority(0, 18).is_some());
+        drop(guards);
+        assert!(quota.used.lock().by_client.is_empty());
     }
 
     #[tokio::test]

@@ -17,11 +17,11 @@ use omma_common::error::{ApiError, Reason};
 use omma_media::compare::{Compare, ComparisonFailed, Mode, Request};
 use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Failure, Sandbox, Task};
+use omma_server::fair::{FairQuota, QuotaGuard};
 use omma_server::log_limit::{LogLimit, LogPermit};
 use tokio::sync::oneshot;
 
-use crate::error::{deadline_exceeded, spawn_error};
-use crate::pipeline::capacity::{QueueCapacity, Reservation};
+use crate::error::{deadline_exceeded, queue_full, spawn_error};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::job_share;
 use reply::Reply;
@@ -65,15 +65,15 @@ struct Batch {
     deadline: Deadline,
     sender: oneshot::Sender<BatchResult>,
     /// The queue capacity that this request occupies until it is dropped: one entry, and its bytes.
-    _reservations: [Reservation; 2],
+    _reservations: [QuotaGuard; 2],
 }
 
 /// A thread pool for comparisons, which tenants share fairly. A tenant can use one thread per core, and one extra
 /// thread stays available for other tenants. Dropping the pool stops its threads.
 pub struct Comparer {
     queue: Arc<FairQueue<Batch>>,
-    batch_capacity: Arc<QueueCapacity>,
-    byte_capacity: Arc<QueueCapacity>,
+    batch_capacity: Arc<FairQuota>,
+    byte_capacity: Arc<FairQuota>,
 }
 
 impl Comparer {
@@ -85,8 +85,8 @@ impl Comparer {
     pub fn start(is_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
             queue: Arc::new(FairQueue::new(core_count())),
-            batch_capacity: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
-            byte_capacity: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
+            batch_capacity: FairQuota::new(MAX_QUEUED_BATCHES),
+            byte_capacity: FairQuota::new(MAX_QUEUED_BYTES),
         };
         for index in 0..=core_count() {
             let queue = Arc::clone(&comparer.queue);
@@ -164,8 +164,10 @@ impl Comparer {
         // Count a request as at most a quarter of the byte limit. Even a very large request can then be admitted, and
         // it leaves room for other requests.
         let _reservations = [
-            self.batch_capacity.try_reserve(flow, 1)?,
-            self.byte_capacity.try_reserve(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
+            flow.try_reserve(&self.batch_capacity, 1)
+                .ok_or_else(|| queue_full(MAX_QUEUED_BATCHES, "waiting comparisons", None))?,
+            flow.try_reserve(&self.byte_capacity, bytes.min(MAX_QUEUED_BYTES / 4))
+                .ok_or_else(|| queue_full(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None))?,
         ];
 
         self.queue.push(

@@ -12,6 +12,15 @@ const MAX_MESSAGE_CHARACTERS: usize = 500;
 /// An error from loading or running a model. Its message is a clause that follows "the model cannot be used:".
 pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
+/// The error for a tenant that has used up its share of a queue. `unit` is a plural noun phrase, and `flag` is the
+/// command-line flag that determines `total`, if there is one.
+pub(super) fn queue_full(total: usize, unit: &'static str, flag: Option<&str>) -> ApiError {
+    let limit = flag.map_or_else(|| "a fixed limit".to_owned(), |flag| format!("see --{flag}"));
+    let message =
+        format!("a node has room for {total} {unit} ({limit}), and this tenant has used its share: send less at once");
+    ApiError::new(Reason::Overloaded, message).with_limit(unit, total)
+}
+
 /// Converts a decoding error to an API error.
 pub(super) fn from_decode_error(error: DecodeError) -> ApiError {
     // The message comes from an untrusted child process, so sanitize it.

@@ -15,7 +15,6 @@
 //! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 pub(crate) mod budget;
-pub(crate) mod capacity;
 mod decode;
 pub(crate) mod decoder;
 pub(crate) mod fair_queue;
@@ -43,9 +42,9 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::ParentSpan;
 use omma_media::prepare::{Options, View};
+use omma_server::fair::{FairQuota, QuotaGuard};
 use tokio::sync::oneshot;
 
-use self::capacity::QueueCapacity;
 use self::decode::{PipelineState, spawn};
 use self::decoder::ModelInput;
 use self::latest_start::LatestStart;
@@ -53,7 +52,7 @@ use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
-use super::error::{BoxError, deadline_exceeded};
+use super::error::{BoxError, deadline_exceeded, queue_full};
 use super::metrics::{IMAGES, IMAGES_OK};
 
 /// Runs a model on batches. Tests substitute fake implementations.
@@ -123,23 +122,17 @@ impl std::ops::Add for EncoderCounters {
 pub(super) struct Pipeline {
     shared: Arc<PipelineState>,
     /// Limits the number of images that are queued or in progress.
-    image_capacity: Arc<QueueCapacity>,
+    image_capacity: Arc<FairQuota>,
     /// Limits the total size of the files that wait to be decoded.
-    byte_capacity: Arc<QueueCapacity>,
+    byte_capacity: Arc<FairQuota>,
 }
 
 impl Pipeline {
     /// Starts `config.decode_threads + 1` decode threads. The extra thread is the one that a tenant must leave free.
     /// The caller must replace a `decode_threads` of 0 (automatic) with the actual number.
     pub(super) fn start(config: EncoderConfig, workload: Workload, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        let image_capacity = QueueCapacity::new(
-            config.max_queued_images.max(1),
-            "images in its encoder",
-            Some("max-encoder-queue"),
-        );
-        // Rejections name the command-line flag that raises the limit. The byte limit for jobs is not configurable.
-        let byte_limit_flag = (workload == Workload::Requests).then_some("memory-limit-mib");
-        let byte_capacity = QueueCapacity::new(config.max_queued_bytes, "bytes of waiting images", byte_limit_flag);
+        let image_capacity = FairQuota::new(config.max_queued_images.max(1));
+        let byte_capacity = FairQuota::new(config.max_queued_bytes);
 
         let decode_threads = config.decode_threads;
         // Background jobs do not keep a thread free for other tenants.
@@ -169,7 +162,20 @@ impl Pipeline {
 
     /// Returns the number of images in the pipeline, and the limit.
     pub(super) fn occupancy(&self) -> (usize, usize) {
-        self.image_capacity.occupancy()
+        (self.image_capacity.used(), self.image_capacity.total())
+    }
+
+    fn reserve_image(&self, flow: Flow) -> Result<QuotaGuard, ApiError> {
+        let total = self.image_capacity.total();
+        flow.try_reserve(&self.image_capacity, 1)
+            .ok_or_else(|| queue_full(total, "images in its encoder", Some("max-encoder-queue")))
+    }
+
+    fn reserve_bytes(&self, flow: Flow, bytes: usize) -> Result<QuotaGuard, ApiError> {
+        // The byte limit for jobs is not configurable.
+        let flag = (self.shared.workload == Workload::Requests).then_some("memory-limit-mib");
+        flow.try_reserve(&self.byte_capacity, bytes)
+            .ok_or_else(|| queue_full(self.byte_capacity.total(), "bytes of waiting images", flag))
     }
 
     pub(super) fn counters(&self) -> EncoderCounters {
@@ -265,8 +271,8 @@ impl Pipeline {
             None
         };
 
-        let _reservation = self.image_capacity.try_reserve(flow, 1)?;
-        let _bytes_reservation = self.byte_capacity.try_reserve(flow, content.len())?;
+        let _reservation = self.reserve_image(flow)?;
+        let _bytes_reservation = self.reserve_bytes(flow, content.len())?;
         let (sender, receiver) = oneshot::channel();
         // Each model counts the images that wait to be decoded for it. This image counts until the guards are dropped.
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
@@ -312,7 +318,7 @@ impl Pipeline {
             flow,
             model_set_id: model.id,
         };
-        let _reservation = self.image_capacity.try_reserve(flow, 1)?;
+        let _reservation = self.reserve_image(flow)?;
         let (sender, receiver) = oneshot::channel();
         let spec = EncodeSpec {
             crop_modes: Vec::new(),

@@ -7,9 +7,11 @@
 
 mod state;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
+use omma_server::fair::{FairQuota, QuotaGuard};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::state::{ACTIVITY_WINDOW, State};
@@ -29,6 +31,15 @@ impl Flow {
         tenant: 0,
         is_urgent: false,
     };
+
+    /// Reserves `size` of a queue's `capacity`. Writes are rejected before queries, which leaves room for the latter.
+    pub(crate) fn try_reserve(self, capacity: &Arc<FairQuota>, size: usize) -> Option<QuotaGuard> {
+        if self.is_urgent {
+            capacity.try_reserve(self.tenant, size)
+        } else {
+            capacity.try_reserve_low_priority(self.tenant, size)
+        }
+    }
 }
 
 /// Identifies a sub-queue: the entries of a flow that need the same set of embedding models. Separate lanes let images

@@ -14,10 +14,10 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry::ParentSpan;
 use omma_common::vector::{InvalidVector, normalize};
 use omma_media::prepare::{CropMode, Options, STRETCHED_WEIGHT, View};
+use omma_server::fair::QuotaGuard;
 use tokio::sync::oneshot;
 
 use super::EncodedImage;
-use super::capacity::Reservation;
 use super::decode::PipelineState;
 use super::decoder::ModelInput;
 use super::fair_queue::Lane;
@@ -43,7 +43,7 @@ pub(super) struct RequestContext {
     pub(super) spec: EncodeSpec,
     pub(super) trace: ParentSpan,
     /// Counts the image toward the pipeline's limit on images until the request ends.
-    pub(super) _reservation: Reservation,
+    pub(super) _reservation: QuotaGuard,
 }
 
 /// An image that waits to be decoded.
@@ -54,7 +54,7 @@ pub(super) struct DecodeTask {
     /// The time by which decoding must start for a query to meet its deadline. `None` for writes.
     pub(super) latest_start: Option<LatestStart>,
     /// Counts `content` toward the pipeline's limit on queued bytes.
-    pub(super) _bytes_reservation: Reservation,
+    pub(super) _bytes_reservation: QuotaGuard,
     /// Counts the image as waiting to be decoded, with one guard for each model. See [`ModelQueue::track_undecoded`].
     pub(super) _undecoded_guards: Vec<Arc<()>>,
 }

@@ -139,9 +139,7 @@ async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
         )
     };
     let wait_until_decoded = async |count| {
-        while pipeline.byte_capacity.occupancy().0 > 0
-            || first_model.waiting.sum_over_lanes(|_, length| length) != count
-        {
+        while pipeline.byte_capacity.used() > 0 || first_model.waiting.sum_over_lanes(|_, length| length) != count {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_server::fair::{FairQuota, QuotaGuard};
 use quick_cache::sync::Cache;
 use tokio::sync::oneshot;
 
 use crate::MAX_TEXT_BYTES;
-use crate::error::{BoxError, spawn_error};
-use crate::pipeline::capacity::{QueueCapacity, Reservation};
+use crate::error::{BoxError, queue_full, spawn_error};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::latest_start::LatestStart;
 
@@ -30,13 +30,13 @@ struct TextRequest {
     latest_start: LatestStart,
     sender: oneshot::Sender<Result<Vec<f32>, ApiError>>,
     /// Holds the request's share of the queue's capacity until the request is dropped.
-    _reservation: Reservation,
+    _reservation: QuotaGuard,
 }
 
 /// The queue and cache of a text encoder. Dropping it blocks until the worker has stopped and freed the encoder.
 pub(super) struct TextQueue {
     pending_requests: Arc<FairQueue<TextRequest>>,
-    capacity: Arc<QueueCapacity>,
+    capacity: Arc<FairQuota>,
     pub(super) embedding_cache: Arc<Cache<String, Vec<f32>>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -76,7 +76,7 @@ impl TextQueue {
         let thread = std::thread::Builder::new()
             .name("omma-text".to_owned())
             .spawn(move || queue.serve(handle_request));
-        let capacity = QueueCapacity::new(MAX_QUEUED_TEXTS, "texts that wait for a model", None);
+        let capacity = FairQuota::new(MAX_QUEUED_TEXTS);
         Ok(Self {
             pending_requests,
             capacity,
@@ -103,7 +103,9 @@ impl TextQueue {
         let (sender, receiver) = oneshot::channel();
         // There are no estimates of the queue time and the processing time for texts, so both are passed as zero.
         let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
-        let _reservation = self.capacity.try_reserve(flow, 1)?;
+        let _reservation = flow
+            .try_reserve(&self.capacity, 1)
+            .ok_or_else(|| queue_full(MAX_QUEUED_TEXTS, "texts that wait for a model", None))?;
         self.pending_requests.push(
             flow.into(),
             deadline,
