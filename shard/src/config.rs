@@ -6,6 +6,7 @@ use std::time::Duration;
 use omma_common::cpu::core_count;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
 use omma_server::admin::Probes;
+use omma_server::background::BackgroundBudget;
 use omma_server::rpc::InProcessChannel;
 use omma_server::security::PeerTlsArgs;
 use omma_server::serve::ConnectionLimits;
@@ -214,7 +215,7 @@ pub struct EncoderArgs {
 }
 
 impl EncoderArgs {
-    fn config(&self, memory: MemoryShares) -> EncoderConfig {
+    fn config(&self, memory: MemoryShares, background: BackgroundBudget) -> EncoderConfig {
         EncoderConfig {
             model: self.model.clone().map_or(ModelSource::BuiltIn, ModelSource::resolve),
             device: self.device,
@@ -230,6 +231,7 @@ impl EncoderArgs {
             decode_threads: self.decode_threads.unwrap_or_default(),
             workers: self.encoder_workers.unwrap_or_default(),
             max_batch: self.max_batch.unwrap_or_default(),
+            background,
         }
     }
 }
@@ -253,6 +255,8 @@ pub struct ShardConfig {
     pub cache_bytes: usize,
     /// The settings of the encoder.
     pub encoder: EncoderConfig,
+    /// The CPU budget of indexing, bulk loads and jobs.
+    pub background: BackgroundBudget,
     /// The memory for read responses that have not been sent yet, in bytes. All clients share it.
     pub response_memory_bytes: usize,
     /// In-process connection for a coordinator in the same process.
@@ -281,6 +285,7 @@ impl ShardArgs {
         let cache_bytes = self
             .cache_mib
             .map_or(memory.cache_bytes.min(max_cache_bytes), |mib| mib << 20);
+        let background = BackgroundBudget::new(self.bulk_rate_per_core);
 
         ShardConfig {
             advertise,
@@ -300,12 +305,14 @@ impl ShardArgs {
                 recall_targets: Default::default(),
                 query_samples: Default::default(),
                 memory: process_memory,
+                background: background.clone(),
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),
             },
             disk_space,
             cache_bytes,
-            encoder: self.encoder.config(memory),
+            encoder: self.encoder.config(memory, background.clone()),
+            background,
             response_memory_bytes: memory.response_bytes.max(2 * MAX_MESSAGE_BYTES),
             in_process: None,
             probes: Probes::default(),

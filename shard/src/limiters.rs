@@ -4,15 +4,11 @@
 //! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
 //! separate pool. A *client* is the unit of fair queuing: a tenant, or otherwise an API key or a network address.
 
-mod bulk_pacer;
-
 use std::sync::Arc;
 
 use omma_common::cpu::core_count;
 use omma_server::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use tokio::sync::Semaphore;
-
-use self::bulk_pacer::BulkPacer;
 
 /// The maximum number of queued reads. Further reads are rejected.
 const MAX_WAITING_READS: usize = 1024;
@@ -27,8 +23,6 @@ pub(crate) const MAX_REMOTE_ENCODERS: usize = 512;
 pub(crate) struct NodeLimiters {
     /// Concurrent reads. More than two per core would only compete for CPU time.
     pub(crate) reads: FairSemaphore,
-    /// The rate of bulk upserts while the node serves searches.
-    pub(crate) bulk_upserts: BulkPacer,
     /// The memory of read responses that have not been sent yet, in bytes.
     pub(crate) response_memory: Arc<FairQuota>,
     /// The blocking threads that each client can use for short computations.
@@ -45,10 +39,9 @@ pub(crate) struct NodeLimiters {
 }
 
 impl NodeLimiters {
-    pub(crate) fn new(response_memory_bytes: usize, bulk_rate_per_core: u32) -> Self {
+    pub(crate) fn new(response_memory_bytes: usize) -> Self {
         Self {
             reads: FairSemaphore::new(core_count() * 2, MAX_WAITING_READS),
-            bulk_upserts: BulkPacer::new(bulk_rate_per_core.saturating_mul(core_count() as u32)),
             response_memory: FairQuota::new(response_memory_bytes),
             computations: ClientSemaphores::new(core_count() as u32),
             collection_stats: ClientSemaphores::new(1),

@@ -1,13 +1,19 @@
 //! Limits that are shared fairly, so that no single client can exhaust them.
 //!
 //! [`FairQuota`] grants or rejects a reservation immediately, while [`FairSemaphore`] queues work until a permit is
-//! free. Clients are identified by an opaque `u64`.
+//! free. A [`Budget`] blocks a thread until its share is free. Clients are identified by an opaque `u64`.
+
+mod budget;
+mod virtual_time;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+pub use self::budget::{Budget, BudgetPermit};
+pub use self::virtual_time::VirtualTime;
 
 /// A shared budget of requests or bytes.
 ///

@@ -4,12 +4,13 @@
 //! | Purpose | Modules |
 //! |---|---|
 //! | Connections | [`serve`], [`tls`], [`security`], [`rpc`] |
-//! | Admission | [`fair`] |
+//! | Admission | [`fair`], [`background`] |
 //! | Observability | [`admin`], [`mod@metrics`], [`telemetry`], [`log_limit`] |
 
 #![forbid(unsafe_code)]
 
 pub mod admin;
+pub mod background;
 pub mod fair;
 pub mod log_limit;
 pub mod metrics;

@@ -17,13 +17,13 @@ use omma_common::error::{ApiError, Reason};
 use omma_media::compare::{Compare, ComparisonFailed, Mode, Request};
 use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Failure, Sandbox, Task};
+use omma_server::background::BackgroundBudget;
 use omma_server::fair::{FairQuota, QuotaGuard};
 use omma_server::log_limit::{LogLimit, LogPermit};
 use tokio::sync::oneshot;
 
 use crate::error::{deadline_exceeded, queue_full, spawn_error};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
-use crate::pipeline::job_share;
 use reply::Reply;
 
 /// The maximum number of queued requests.
@@ -77,12 +77,12 @@ pub struct Comparer {
 }
 
 impl Comparer {
-    /// Starts the threads, at the lower CPU priority of background jobs if `is_background` is set.
-    /// Child processes are started on demand.
+    /// Starts the threads. With a `job_budget`, they take their cores from it, and run at the lower CPU priority of
+    /// background jobs. Child processes are started on demand.
     ///
     /// # Errors
     /// Fails if a thread cannot be started.
-    pub fn start(is_background: bool) -> Result<Self, ApiError> {
+    pub fn start(job_budget: Option<&BackgroundBudget>) -> Result<Self, ApiError> {
         let comparer = Self {
             queue: Arc::new(FairQueue::new(core_count())),
             batch_capacity: FairQuota::new(MAX_QUEUED_BATCHES),
@@ -90,9 +90,10 @@ impl Comparer {
         };
         for index in 0..=core_count() {
             let queue = Arc::clone(&comparer.queue);
+            let job_budget = job_budget.cloned();
             let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));
             thread
-                .spawn(move || serve(&queue, is_background))
+                .spawn(move || serve(&queue, job_budget.as_ref()))
                 .map_err(spawn_error)?;
         }
         Ok(comparer)
@@ -196,16 +197,20 @@ impl Drop for Comparer {
 }
 
 /// The main loop of a thread: runs queued requests in the thread's child process until the queue is closed.
-fn serve(queue: &FairQueue<Batch>, is_background: bool) {
-    if is_background {
-        job_share::lower_to_job_priority();
+fn serve(queue: &FairQueue<Batch>, job_budget: Option<&BackgroundBudget>) {
+    if job_budget.is_some() {
+        crate::os::lower_to_job_priority();
     }
     let mut sandbox = Sandbox::new();
     queue.serve(|flow, batch| {
         if !batch.sender.is_closed() {
             // All background jobs share a limited number of cores, so a job must first wait for a free core.
-            let core_permit = is_background
-                .then(|| job_share::acquire_cores(flow.tenant, 1, batch.deadline))
+            let core_permit = job_budget
+                .map(|budget| {
+                    budget
+                        .acquire_job_cores(flow.tenant, 1, batch.deadline)
+                        .ok_or_else(deadline_exceeded)
+                })
                 .transpose();
             let result = core_permit.and_then(|_permit| run(&mut sandbox, &batch));
             let _ = batch.sender.send(result);

@@ -58,7 +58,8 @@ use omma_media::prepare::Options;
 #[cfg(test)]
 use omma_media_worker as _;
 use omma_proto::v1::BoundingBox;
-use pipeline::budget::Budget;
+use omma_server::background::BackgroundBudget;
+use omma_server::fair::Budget;
 use pipeline::decoder::Decoder;
 use pipeline::{EncodeSpec, Pipeline, Workload};
 use tracing::Instrument;
@@ -88,10 +89,8 @@ pub use model::files::model_files;
 pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use objects::ObjectSelector;
-pub use os::{exit_process, return_free_memory};
-pub use pipeline::budget::max_image_memory;
+pub use os::{exit_process, lower_to_job_priority, return_free_memory};
 pub use pipeline::fair_queue::Flow;
-pub use pipeline::job_share::lower_to_job_priority;
 pub use pipeline::offloaded_task::{InferenceRequest, OffloadedTask};
 pub use pipeline::placement::Load;
 pub use pipeline::remote_encoders::RemoteEncoderHandle;
@@ -133,6 +132,8 @@ pub struct EncoderConfig {
     pub max_queued_bytes: usize,
     /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
+    /// The node's budget, from which jobs take their cores.
+    pub background: BackgroundBudget,
 }
 
 impl Default for EncoderConfig {
@@ -151,6 +152,7 @@ impl Default for EncoderConfig {
             decode_memory: 1 << 30,
             max_queued_bytes: DEFAULT_MAX_QUEUED_BYTES,
             decode_timeout: Duration::from_secs(10),
+            background: BackgroundBudget::default(),
         }
     }
 }

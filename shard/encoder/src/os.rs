@@ -17,13 +17,17 @@ pub fn exit_process(code: u8) -> ! {
     unsafe { libc::_exit(code.into()) }
 }
 
-/// Adds to the niceness of this thread, and of every thread and process that it starts from now on.
-pub(crate) fn lower_priority(increment: i32) {
+/// The niceness added to job threads. Such a thread gets a quarter of a core when it competes with one normal thread,
+/// and a seventh when it competes with two.
+pub(crate) const JOB_NICENESS: i32 = 5;
+
+/// Lowers the scheduling priority of the calling thread, and of the threads that it starts, to that of background jobs.
+pub fn lower_to_job_priority() {
     if cfg!(target_os = "linux") {
         // This thread may have inherited long time slices from `yield_to_short_tasks`. Restore the default, because a
         // low-priority thread would have to pause for a long time after each long slice.
         set_time_slice(Duration::ZERO);
-        let _ = rustix::process::nice(increment);
+        let _ = rustix::process::nice(JOB_NICENESS);
     }
 }
 

@@ -14,11 +14,9 @@
 //! A flow is the unit of fair queuing: either the queries or the writes of one tenant. Query flows are "urgent".
 //! A lane is the sub-queue for the images of one flow that need the same set of models.
 
-pub(crate) mod budget;
 mod decode;
 pub(crate) mod decoder;
 pub(crate) mod fair_queue;
-pub(crate) mod job_share;
 pub(crate) mod latest_start;
 pub(crate) mod model_queue;
 pub(crate) mod offloaded_task;
@@ -26,13 +24,11 @@ pub(crate) mod placement;
 pub(crate) mod remote_encoders;
 pub(crate) mod speed;
 mod task;
-mod virtual_time;
 mod wait_estimate;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use budget::Budget;
 use bytes::Bytes;
 use fair_queue::{FairQueue, Flow, Lane};
 use model_queue::{Counters, ModelQueue};
@@ -42,7 +38,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::ParentSpan;
 use omma_media::prepare::{Options, View};
-use omma_server::fair::{FairQuota, QuotaGuard};
+use omma_server::fair::{Budget, FairQuota, QuotaGuard};
 use tokio::sync::oneshot;
 
 use self::decode::{PipelineState, spawn};
@@ -73,7 +69,7 @@ pub(super) trait Infer: Send {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Workload {
     Requests,
-    /// Background jobs, which run at a lower priority. See [`job_share`].
+    /// Background jobs, which run at a lower priority, and take their cores from [`EncoderConfig::background`].
     Jobs,
 }
 

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use omma_server::background::BackgroundBudget;
 use parking_lot::{Mutex, RwLock};
 
 use self::builder::Builder;
@@ -31,14 +32,13 @@ use self::repair::GraphRepair;
 use self::rows::{RowLayout, Rows};
 use self::scalar::QuantizedVector;
 use crate::segment::Segment;
-use crate::throttle::{self, ThrottleGuard};
 use crate::{IndexConfig, IndexError};
 
 /// The number of rows that are inserted into the graph between two pauses for throttling.
 const INSERT_BATCH_SIZE: usize = 128;
 /// Checking that this many rows are reachable takes about as long as inserting one row.
 const CHECKS_PER_INSERT: usize = 16;
-/// A bulk load publishes intermediate graphs only if the process has served a search within this period.
+/// A bulk load publishes intermediate graphs only if the node has served a search within this period.
 const RECENT_SEARCH_PERIOD: Duration = Duration::from_secs(120);
 
 /// A segment that accepts new vectors while it is searched.
@@ -119,6 +119,7 @@ impl HnswSegment {
     pub(crate) fn extend_graph(
         &self,
         config: &IndexConfig,
+        budget: &BackgroundBudget,
         max_inserts: usize,
         is_bulk_loading: bool,
     ) -> Result<bool, IndexError> {
@@ -126,16 +127,17 @@ impl HnswSegment {
         let start = self.inserted_count();
         let end = start + max_inserts.min(self.graph_backlog(config));
         for batch_start in (start..end).step_by(INSERT_BATCH_SIZE) {
-            let throttle = ThrottleGuard::begin(config.threads);
+            let batch = budget.start_batch(config.threads);
             let batch_end = end.min(batch_start + INSERT_BATCH_SIZE);
-            state.builder.extend(config, &self.rows, batch_end, throttle.threads)?;
+            state.builder.extend(config, &self.rows, batch_end, batch.threads())?;
             self.inserted_count.store(batch_end, Ordering::Release);
+            budget.pause_after(batch);
         }
 
         let backlog = self.graph_backlog(config);
         let mut repair = match state.repair.take() {
             Some(repair) => repair,
-            None if self.should_publish(config, backlog, is_bulk_loading) => {
+            None if self.should_publish(config, budget, backlog, is_bulk_loading) => {
                 // A restored builder may not have loaded its graph yet.
                 state.builder.extend(config, &self.rows, end, 1)?;
                 GraphRepair::new(state.builder.to_graph())
@@ -143,25 +145,32 @@ impl HnswSegment {
             None => return Ok(backlog > 0),
         };
 
-        let throttle = ThrottleGuard::begin(config.threads);
+        let batch = budget.start_batch(config.threads);
         let max_checks = max_inserts.saturating_mul(CHECKS_PER_INSERT);
-        repair.check_next(&self.rows, max_checks, throttle.threads);
+        repair.check_next(&self.rows, max_checks, batch.threads());
         if repair.is_complete() {
             let graph = Arc::new(repair.finish(&self.rows));
             *self.published_graph.write() = graph;
         } else {
             state.repair = Some(repair);
         }
+        budget.pause_after(batch);
         Ok(true)
     }
 
     /// Whether the builder has enough new rows to publish a graph. Publishing checks every row, but until then, every
     /// search must scan the new rows.
-    fn should_publish(&self, config: &IndexConfig, backlog: usize, is_bulk_loading: bool) -> bool {
+    fn should_publish(
+        &self,
+        config: &IndexConfig,
+        budget: &BackgroundBudget,
+        backlog: usize,
+        is_bulk_loading: bool,
+    ) -> bool {
         let graph_len = self.graph_len();
         let min_new_rows = if backlog == 0 && !is_bulk_loading {
             graph_len / 50
-        } else if !throttle::has_searched_within(RECENT_SEARCH_PERIOD) {
+        } else if !budget.has_searched_within(RECENT_SEARCH_PERIOD) {
             return false;
         } else if backlog == 0 {
             (graph_len / 4).max(config.full_scan_threshold)

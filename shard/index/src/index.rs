@@ -26,7 +26,7 @@ use self::segments::Segments;
 use crate::hnsw::HnswSegment;
 use crate::search::{Collector, Request};
 use crate::segment::Segment;
-use crate::{IndexConfig, IndexError, SearchOptions, SearchResult, throttle, validate};
+use crate::{IndexConfig, IndexError, SearchOptions, SearchResult, validate};
 
 /// An index is being bulk loaded while it receives [`BULK_LOAD_KEYS`] keys in every period of this length.
 const BULK_LOAD_PERIOD: Duration = Duration::from_secs(3);
@@ -169,7 +169,6 @@ impl LiveIndex {
         if options.k == 0 {
             return Ok(SearchResult::default());
         }
-        throttle::record_search();
 
         let segments = self.segments();
         let request = self.new_request(&segments, query, *options);
@@ -203,7 +202,6 @@ impl LiveIndex {
         if options.k == 0 {
             return Ok(0);
         }
-        throttle::record_search();
 
         let segments = self.segments();
         let request = self.new_request(&segments, query, *options);

@@ -52,13 +52,13 @@ mod huge_pages;
 mod index;
 mod ivf;
 mod matrix;
+mod parallel;
 mod query_sample;
 mod search;
 mod segment;
 #[allow(unsafe_code)]
 mod simd;
 mod task;
-mod throttle;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! The environment of long-running, single-threaded work, such as building an IVF segment.
 
-use crate::throttle::ThrottleGuard;
+use omma_server::background::{BackgroundBudget, Batch};
+
 use crate::validate;
 
 /// Gives background work access to the exact vectors, throttles it, and lets its caller cancel it.
@@ -11,13 +12,15 @@ pub(crate) struct Task<'a> {
     dimension: usize,
     read_vectors: &'a mut dyn FnMut(u64) -> Option<Vec<Vec<f32>>>,
     should_continue: &'a mut dyn FnMut() -> bool,
+    budget: &'a BackgroundBudget,
     /// `None` only during [`Task::yield_now`].
-    throttle: Option<ThrottleGuard>,
+    batch: Option<Batch<'a>>,
 }
 
 impl<'a> Task<'a> {
     pub(crate) fn new(
         dimension: usize,
+        budget: &'a BackgroundBudget,
         read_vectors: &'a mut dyn FnMut(u64) -> Option<Vec<Vec<f32>>>,
         should_continue: &'a mut dyn FnMut() -> bool,
     ) -> Self {
@@ -25,7 +28,8 @@ impl<'a> Task<'a> {
             dimension,
             read_vectors,
             should_continue,
-            throttle: Some(ThrottleGuard::begin(1)),
+            budget,
+            batch: Some(budget.start_batch(1)),
         }
     }
 
@@ -42,10 +46,20 @@ impl<'a> Task<'a> {
 
     /// Sleeps if searches need the CPU, and checks for cancellation. Should be called every few tens of milliseconds.
     pub(crate) fn yield_now(&mut self) -> Option<()> {
-        // Dropping the guard sleeps in proportion to the time for which it was held.
-        self.throttle = None;
+        self.pause();
         let should_continue = (self.should_continue)();
-        self.throttle = Some(ThrottleGuard::begin(1));
+        self.batch = Some(self.budget.start_batch(1));
         should_continue.then_some(())
+    }
+
+    /// Ends the task, and sleeps if searches need the CPU.
+    pub(crate) fn finish(mut self) {
+        self.pause();
+    }
+
+    fn pause(&mut self) {
+        if let Some(batch) = self.batch.take() {
+            self.budget.pause_after(batch);
+        }
     }
 }

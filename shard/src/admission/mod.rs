@@ -7,7 +7,7 @@ mod metadata_changes;
 mod peer_pressure;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -41,10 +41,7 @@ pub(crate) struct Admission {
 impl Admission {
     pub(crate) fn new(cluster: Arc<Cluster>, accounts: Arc<TenantAccounts>) -> Self {
         Self {
-            limiters: NodeLimiters::new(
-                cluster.config.response_memory_bytes,
-                cluster.config.flags.bulk_rate_per_core,
-            ),
+            limiters: NodeLimiters::new(cluster.config.response_memory_bytes),
             accounts,
             peer_pressure: PeerPressure::default(),
             cluster,
@@ -78,8 +75,8 @@ impl Admission {
     /// Delays an upsert of `image_count` images if the node is serving searches, and the collection is being loaded
     /// faster than `--bulk-rate-per-core` allows.
     pub(crate) async fn pace_upsert(&self, uid: u64, image_count: usize, deadline: Deadline) {
-        let pacer = &self.limiters.bulk_upserts;
-        let delay = pacer.reserve(uid, image_count, Instant::now(), max_write_delay(deadline));
+        let budget = &self.cluster.config.background;
+        let delay = budget.reserve_write(uid, image_count, max_write_delay(deadline));
         if !delay.is_zero() {
             let span = telemetry::child_span_if_traced(|| tracing::debug_span!("pace a bulk load"));
             tokio::time::sleep(delay).instrument(span).await;

@@ -63,7 +63,7 @@ impl GroupRead {
         let _span =
             telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id, node))
                 .entered();
-        self.node.admission.limiters.bulk_upserts.record_search(Instant::now());
+        self.node.cluster.config.background.record_search();
 
         // A request that lists no slots searches all slots of the group.
         let slots = slot_set(slots);

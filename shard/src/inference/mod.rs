@@ -41,8 +41,8 @@ impl Inference {
         Ok(Self {
             encoder,
             encoder_nodes: EncoderNodes::default(),
-            comparer: Comparer::start(/* background */ false)?,
-            job_comparer: Comparer::start(/* background */ true)?,
+            comparer: Comparer::start(/* job_budget */ None)?,
+            job_comparer: Comparer::start(Some(&cluster.config.background))?,
             samplers: Samplers::default(),
             models,
             cluster,

@@ -1,7 +1,8 @@
 //! Divides `--memory-limit-mib`, the memory budget of a shard node, among its components.
 
-use omma_encoder::{EncoderConfig, max_image_memory};
+use omma_encoder::EncoderConfig;
 use omma_media::MAX_DECODE_BYTES_PER_PIXEL;
+use omma_server::fair::Budget;
 
 /// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
@@ -52,7 +53,7 @@ impl MemoryShares {
     /// Returns the maximum number of pixels of an accepted image. The decoding share is enough to decode an image of
     /// this size in any format.
     pub(crate) fn max_image_pixels(&self) -> u64 {
-        let decodable_pixels = max_image_memory(self.decode_bytes) / MAX_DECODE_BYTES_PER_PIXEL;
+        let decodable_pixels = Budget::max_claim(self.decode_bytes) / MAX_DECODE_BYTES_PER_PIXEL;
         decodable_pixels.min(EncoderConfig::default().max_image_pixels)
     }
 }

@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 use omma_cluster::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_media::prepare::Request;
+use omma_server::fair::Budget;
 
-use super::budget::Budget;
 use super::decoder::{Decoder, ModelInput};
 use super::fair_queue::FairQueue;
 use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
-use super::{EncodedImage, Workload, job_share};
+use super::{EncodedImage, Workload};
 use crate::EncoderConfig;
-use crate::error::spawn_error;
+use crate::error::{deadline_exceeded, spawn_error};
 use crate::metrics::DECODE_SECONDS;
 
 /// State that the threads of a pipeline share.
@@ -38,7 +38,7 @@ impl PipelineState {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
         if self.workload == Workload::Jobs {
-            job_share::lower_to_job_priority();
+            crate::os::lower_to_job_priority();
         }
 
         let mut decoder = Decoder::new(self.config.decode_timeout);
@@ -150,7 +150,10 @@ impl PipelineState {
         let mut memory_permit = None;
         // All background jobs share a limited number of cores, so a job must first wait for a free core.
         let _core_permit = match self.workload {
-            Workload::Jobs => Some(job_share::acquire_cores(tenant, 1, context.deadline)?),
+            Workload::Jobs => {
+                let permit = self.config.background.acquire_job_cores(tenant, 1, context.deadline);
+                Some(permit.ok_or_else(deadline_exceeded)?)
+            }
             Workload::Requests => None,
         };
         // The decoder calls the closure to reserve memory. Each call replaces the previous reservation.

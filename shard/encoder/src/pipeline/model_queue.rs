@@ -23,7 +23,7 @@ use super::remote_encoders::RemoteEncoder;
 use super::speed::{Engine, Run, Speed, SpeedTracker};
 use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
-use super::{EncoderCounters, Infer, Pipeline, Workload, job_share};
+use super::{EncoderCounters, Infer, Pipeline, Workload};
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 
 /// How long a GPU worker waits for a full batch.
@@ -235,7 +235,7 @@ impl ModelQueue {
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.is_for_jobs();
         if is_for_jobs {
-            job_share::lower_to_job_priority();
+            crate::os::lower_to_job_priority();
         }
         let batch_wait = if self.setup.runs_on_cpu {
             Duration::ZERO
@@ -266,8 +266,9 @@ impl ModelQueue {
             // A timeout needs no handling here: all tasks have then expired, and `check_active` fails them below.
             let _core_permit = if is_for_jobs && self.setup.runs_on_cpu {
                 let contexts = batch.iter().map(|task| &task.context);
-                contexts.max_by_key(|context| context.deadline).map(|context| {
-                    job_share::acquire_cores(context.lane.flow.tenant, self.setup.threads, context.deadline)
+                let budget = &self.pipeline.config.background;
+                contexts.max_by_key(|context| context.deadline).and_then(|context| {
+                    budget.acquire_job_cores(context.lane.flow.tenant, self.setup.threads, context.deadline)
                 })
             } else {
                 None

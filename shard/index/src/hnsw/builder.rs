@@ -19,7 +19,7 @@ use usearch::{Index, IndexOptions, MetricKind, ScalarKind, VectorType};
 use super::graph::{Graph, Layer};
 use super::rows::Rows;
 use crate::binary::corrupt;
-use crate::throttle::par_map_chunks;
+use crate::parallel::par_map_chunks;
 use crate::{IndexConfig, IndexError};
 
 /// The initial capacity of the usearch index. It grows by only a quarter at a time, because unused slots take memory.

@@ -7,7 +7,7 @@ use super::beam_search::{BeamSearch, MIN_EF};
 use super::graph::{Graph, Layer};
 use super::rows::Rows;
 use super::scalar::Scorer;
-use crate::throttle::par_map_chunks;
+use crate::parallel::par_map_chunks;
 
 /// The number of neighbors that an unreachable node is connected to.
 const NEW_NEIGHBOR_COUNT: usize = 4;

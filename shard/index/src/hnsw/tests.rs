@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use omma_cluster::embeddings::Embeddings;
+use omma_server::background::BackgroundBudget;
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -26,7 +27,12 @@ pub(super) fn index_with_graph(vectors: &[Vec<f32>]) -> LiveIndex {
     let segment = index.segments().growing.clone();
     let is_bulk_loading = false;
     while segment
-        .extend_graph(index.config(), vectors.len(), is_bulk_loading)
+        .extend_graph(
+            index.config(),
+            &BackgroundBudget::default(),
+            vectors.len(),
+            is_bulk_loading,
+        )
         .unwrap()
     {}
     assert_eq!(segment.graph_len(), vectors.len());

@@ -1,5 +1,9 @@
 //! What the background work of an index needs from its caller.
 
+use std::sync::LazyLock;
+
+use omma_server::background::BackgroundBudget;
+
 use crate::task::Task;
 use crate::{IndexError, QuerySample};
 
@@ -11,6 +15,8 @@ pub type ReadVectors<'a, E> = &'a dyn Fn(u64) -> Result<Vec<Vec<f32>>, E>;
 pub struct MaintenanceContext<'a, E> {
     /// Reads from the caller's store.
     pub read_vectors: ReadVectors<'a, E>,
+    /// Slows the work down while the node serves searches.
+    pub budget: &'a BackgroundBudget,
     /// Typical queries. Segments and calibrations that were made without this sample are redone. `None` leaves them as
     /// they are, so a caller may pass `None` while it is still loading the sample.
     pub query_sample: Option<&'a QuerySample>,
@@ -30,8 +36,10 @@ pub struct MaintenanceContext<'a, E> {
 impl<'a, E> MaintenanceContext<'a, E> {
     /// Returns a context without a query sample, for an idle node with enough memory.
     pub fn new(read_vectors: ReadVectors<'a, E>) -> Self {
+        static IDLE_BUDGET: LazyLock<BackgroundBudget> = LazyLock::new(BackgroundBudget::default);
         Self {
             read_vectors,
+            budget: &IDLE_BUDGET,
             query_sample: None,
             is_bulk_loading: false,
             is_receiving_writes: false,
@@ -67,7 +75,9 @@ impl<E: From<IndexError>> MaintenanceContext<'_, E> {
                 None
             }
         };
-        let is_complete = work(&mut Task::new(dimension, &mut read_vectors, should_continue)).is_some();
+        let mut task = Task::new(dimension, self.budget, &mut read_vectors, should_continue);
+        let is_complete = work(&mut task).is_some();
+        task.finish();
         match failure {
             Some(error) => Err(error),
             None => Ok(is_complete),

@@ -31,7 +31,7 @@ impl LiveIndex {
             return Ok(false);
         }
         let growing = &segments.growing;
-        Ok(growing.extend_graph(&self.config, max_graph_inserts, context.is_bulk_loading)?)
+        Ok(growing.extend_graph(&self.config, context.budget, max_graph_inserts, context.is_bulk_loading)?)
     }
 
     /// Seals the growing segment if it is full, and returns whether it did. Takes about a second per 20,000 vectors.

@@ -6,6 +6,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use omma_server::background::BackgroundBudget;
+
 use super::merge_policy::{MergePolicy, SegmentInfo, has_many_removed};
 use super::segments::Segments;
 use super::{LiveIndex, MaintenanceContext};
@@ -78,7 +80,7 @@ impl LiveIndex {
             None => return Ok(true),
             Some(RebuildPlan::Growing) => {
                 drop(reserved_count);
-                return Ok(self.rebuild_growing(&mut should_continue)?);
+                return Ok(self.rebuild_growing(context.budget, &mut should_continue)?);
             }
             Some(RebuildPlan::Sealed(range)) => {
                 *reserved_count = range.end;
@@ -167,7 +169,11 @@ impl LiveIndex {
         Some(())
     }
 
-    fn rebuild_growing(&self, should_continue: &mut dyn FnMut() -> bool) -> Result<bool, IndexError> {
+    fn rebuild_growing(
+        &self,
+        budget: &BackgroundBudget,
+        should_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<bool, IndexError> {
         let _replacement_guard = self.growing_replacement_lock.lock();
         let old_segment = self.segments().growing.clone();
         let removed_count = old_segment.removed_count();
@@ -182,7 +188,7 @@ impl LiveIndex {
                 return Ok(false);
             }
             let is_bulk_loading = false;
-            has_more_work = new_segment.extend_graph(&self.config, GRAPH_BATCH_SIZE, is_bulk_loading)?;
+            has_more_work = new_segment.extend_graph(&self.config, budget, GRAPH_BATCH_SIZE, is_bulk_loading)?;
         }
 
         let _write_guard = self.write_lock.lock();

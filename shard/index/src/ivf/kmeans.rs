@@ -184,7 +184,12 @@ mod tests {
         let vectors = clustered(rng, 3_000, 32, 50);
         let centroids = Matrix::from_rows(32, &vectors[..2_000]);
         let points = Matrix::from_rows(32, &vectors[2_000..]);
-        let assigner = Assigner::new(&centroids, rng, &mut Task::new(32, &mut |_| None, &mut || true)).unwrap();
+        let assigner = Assigner::new(
+            &centroids,
+            rng,
+            &mut Task::new(32, &Default::default(), &mut |_| None, &mut || true),
+        )
+        .unwrap();
         assert!(assigner.groups.len() > PROBED_GROUPS);
 
         let distances = CentroidSet::new(centroids).distances(&points);

@@ -6,6 +6,7 @@ use omma_common::ids::FieldId;
 use omma_index::{IndexConfig, IndexKind};
 use omma_proto::v1::{IndexType, Quantization};
 use omma_proto_internal::v1::StoredCollection;
+use omma_server::background::BackgroundBudget;
 
 use super::cache::RecordCache;
 use super::query_samples::QuerySamples;
@@ -37,6 +38,8 @@ pub struct IndexingConfig {
     pub query_samples: QuerySamples,
     /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
     pub memory: MemoryMonitor,
+    /// The node's CPU budget, which slows indexing down while the node serves searches.
+    pub background: BackgroundBudget,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
     /// Cache of recently read records, shared by all replicas on this node.
@@ -54,6 +57,7 @@ impl Default for IndexingConfig {
             recall_targets: RecallTargets::default(),
             query_samples: QuerySamples::default(),
             memory: MemoryMonitor::default(),
+            background: BackgroundBudget::default(),
             disk_space: DiskSpace::unchecked(),
             record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),
         }

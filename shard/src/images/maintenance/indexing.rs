@@ -52,6 +52,7 @@ pub(super) fn with_context<T>(
         result => result,
     };
     work(&MaintenanceContext {
+        budget: &data.config.background,
         query_sample: query_sample.as_deref(),
         is_bulk_loading: vector_index.index.is_bulk_loading(),
         is_memory_low: data.config.memory.is_half_full(),

@@ -134,6 +134,7 @@ impl ReplicaData {
             if replayed_bytes.get() >= REPLAYED_BYTES_PER_SEAL {
                 replayed_bytes.set(0);
                 vector_index.index.seal_if_full(&MaintenanceContext {
+                    budget: &self.config.background,
                     is_memory_low: self.config.memory.is_half_full(),
                     ..MaintenanceContext::new(&read_vectors)
                 })?;

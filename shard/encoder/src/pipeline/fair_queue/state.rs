@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
+use omma_server::fair::VirtualTime;
 
 use super::Lane;
-use crate::pipeline::virtual_time::VirtualTime;
 
 /// How long a tenant counts as active after it was served.
 pub(super) const ACTIVITY_WINDOW: Duration = Duration::from_secs(1);

@@ -155,14 +155,15 @@ async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
 
 #[tokio::test]
 async fn only_jobs_wait_for_the_core_budget() {
+    let config = config();
     let [jobs, requests] = [Workload::Jobs, Workload::Requests]
-        .map(|workload| Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap());
+        .map(|workload| Pipeline::start(config.clone(), workload, Arc::new(Budget::new(1 << 20))).unwrap());
     let decode = async |pipeline: &Pipeline| {
         pipeline
             .encode(image(1), vec![], Flow::DEFAULT, soon(), standard_spec(0, true))
             .await
     };
-    let all_cores = job_share::acquire_cores(9, core_count(), soon()).unwrap();
+    let all_cores = config.background.acquire_job_cores(9, core_count(), soon()).unwrap();
     let mut job = enqueue(decode(&jobs));
     try_join_all((0..20).map(|_| decode(&requests))).await.unwrap();
     assert!(job.as_mut().now_or_never().is_none());

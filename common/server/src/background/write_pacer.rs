@@ -1,4 +1,4 @@
-//! Slows down bulk loads while the node serves searches, with a leaky bucket for each collection.
+//! Slows down bulk loads, with a leaky bucket for each collection.
 //!
 //! Indexing is throttled while a node serves searches. An unpaced load would then fill all cores, and outrun indexing
 //! until every search has to scan a large backlog. Like RocksDB's delayed writes, pacing slows the load evenly instead.
@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Upserts are paced for this long after a search request.
-const PACING_PERIOD: Duration = Duration::from_millis(500);
 /// A collection may get this far ahead of the rate limit before its upserts are delayed.
 const MAX_BURST: Duration = Duration::from_millis(50);
 /// An upsert waits no longer than it would behind this many upserts of its own size. A small interactive write is
@@ -17,40 +15,28 @@ const MAX_BURST: Duration = Duration::from_millis(50);
 const MAX_QUEUE_LENGTH: u32 = 16;
 
 /// Decides how long each upsert waits. It never rejects one.
-pub(crate) struct BulkPacer {
+pub(super) struct WritePacer {
     /// The inverse of the rate limit. Zero if there is no limit.
     time_per_image: Duration,
-    last_search: Mutex<Option<Instant>>,
     /// When each bucket will be empty, by collection UID. Empty buckets are removed.
     drain_times: Mutex<HashMap<u64, Instant>>,
 }
 
-impl BulkPacer {
+impl WritePacer {
     /// Creates a pacer that admits `images_per_second` to each collection. A rate of 0 means no limit.
     pub(super) fn new(images_per_second: u32) -> Self {
         Self {
             time_per_image: Duration::from_secs(1)
                 .checked_div(images_per_second)
                 .unwrap_or_default(),
-            last_search: Mutex::default(),
             drain_times: Mutex::default(),
         }
-    }
-
-    /// Records that the node is serving a search request.
-    pub(crate) fn record_search(&self, now: Instant) {
-        *self.last_search.lock() = Some(now);
     }
 
     /// Schedules an upsert of `image_count` images to the collection `uid`, and returns how long it must wait.
     ///
     /// The result is at most `max_delay`, so a client with very many concurrent upserts can exceed the rate.
-    pub(crate) fn reserve(&self, uid: u64, image_count: usize, now: Instant, max_delay: Duration) -> Duration {
-        let is_serving_searches = self.last_search.lock().is_some_and(|time| now < time + PACING_PERIOD);
-        if !is_serving_searches {
-            return Duration::ZERO;
-        }
-
+    pub(super) fn reserve(&self, uid: u64, image_count: usize, now: Instant, max_delay: Duration) -> Duration {
         let cost = self.time_per_image * image_count as u32;
         let max_delay = max_delay.min(cost * MAX_QUEUE_LENGTH);
 
@@ -74,28 +60,23 @@ mod tests {
     const MAX_DELAY: Duration = Duration::from_millis(200);
 
     /// Returns the delays in milliseconds of five concurrent upserts of 100 images to collection 1.
-    fn delays_of_batches(pacer: &BulkPacer, now: Instant) -> [u128; 5] {
+    fn delays_of_batches(pacer: &WritePacer, now: Instant) -> [u128; 5] {
         std::array::from_fn(|_| pacer.reserve(1, 100, now, MAX_DELAY).as_millis())
     }
 
     #[test]
-    fn batches_are_spaced_out_only_while_the_node_serves_searches() {
-        let pacer = BulkPacer::new(1_000);
+    fn batches_are_spaced_out() {
+        let pacer = WritePacer::new(1_000);
         let start = Instant::now();
-        assert_eq!(delays_of_batches(&pacer, start), [0; 5]);
-
-        pacer.record_search(start);
         for now in [start, start + Duration::from_millis(300)] {
             assert_eq!(delays_of_batches(&pacer, now), [0, 50, 150, 200, 200]);
         }
-        assert_eq!(delays_of_batches(&pacer, start + PACING_PERIOD), [0; 5]);
     }
 
     #[test]
     fn small_upserts_and_other_collections_do_not_queue_behind_a_bulk_load() {
-        let pacer = BulkPacer::new(1_000);
+        let pacer = WritePacer::new(1_000);
         let now = Instant::now();
-        pacer.record_search(now);
         delays_of_batches(&pacer, now);
         assert_eq!(pacer.reserve(1, 1, now, MAX_DELAY), Duration::from_millis(16));
         assert_eq!(pacer.reserve(2, 100, now, MAX_DELAY), Duration::ZERO);
@@ -103,9 +84,8 @@ mod tests {
 
     #[test]
     fn a_rate_of_zero_disables_pacing() {
-        let pacer = BulkPacer::new(0);
+        let pacer = WritePacer::new(0);
         let now = Instant::now();
-        pacer.record_search(now);
         assert_eq!(delays_of_batches(&pacer, now), [0; 5]);
     }
 }

@@ -12,17 +12,17 @@ const MAX_TENANTS: usize = 4096;
 /// Virtual time is never negative, so a tenant earns no credit while it is idle. It is also relative, so a tenant is
 /// not penalized later for using time that nobody else needed.
 #[derive(Debug, Default)]
-pub(super) struct VirtualTime(HashMap<u64, Duration>);
+pub struct VirtualTime(HashMap<u64, Duration>);
 
 impl VirtualTime {
     /// Returns the virtual time of `tenant`. The tenant with the lowest value is served next.
-    pub(super) fn get(&self, tenant: u64) -> Duration {
+    pub fn get(&self, tenant: u64) -> Duration {
         self.0.get(&tenant).copied().unwrap_or_default()
     }
 
     /// Records that work of `tenant` starts. Subtracts this tenant's virtual time from the virtual times of all
     /// tenants, and removes the entries that reach zero.
-    pub(super) fn advance_to(&mut self, tenant: u64) {
+    pub fn advance_to(&mut self, tenant: u64) {
         let baseline = self.get(tenant);
         self.0.retain(|_, virtual_time| {
             *virtual_time = virtual_time.saturating_sub(baseline);
@@ -31,7 +31,7 @@ impl VirtualTime {
     }
 
     /// Charges `tenant` for finished work.
-    pub(super) fn charge(&mut self, tenant: u64, cost: Duration) {
+    pub fn charge(&mut self, tenant: u64, cost: Duration) {
         if self.0.len() >= MAX_TENANTS {
             self.0.clear();
         }

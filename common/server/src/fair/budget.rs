@@ -2,10 +2,10 @@
 //! another limits the number of CPU cores that background jobs use.
 //!
 //! A claim is a request for some amount of the budget. The tenant with the lowest usage (amount times duration) is
-//! served next. One tenant's claims are served in order of arrival, so that small images cannot starve a large one.
+//! served next. One tenant's claims are served in order of arrival, so that small claims cannot starve a large one.
 //!
-//! Memory is split into two pools. One is reserved for small images, so that they need not wait for a large image that
-//! takes the whole general pool. A tenant must leave a quarter of each pool free, unless a single image needs more.
+//! Memory is split into two pools. One is reserved for small claims, so that they need not wait for a large claim that
+//! takes the whole general pool. A tenant must leave a quarter of each pool free, unless a single claim needs more.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
@@ -25,13 +25,8 @@ const SMALL_POOL_DIVISOR: u64 = 8;
 /// enough to decode 2.8 megapixels, or 1.2 megapixels of a JPEG whose decoder must buffer all DCT coefficients.
 const SMALL_CLAIM_DIVISOR: u64 = 4;
 
-/// Returns the maximum memory for decoding one image, given the total `memory` for decoding. Both are in bytes.
-pub const fn max_image_memory(memory: u64) -> u64 {
-    memory - memory / SMALL_POOL_DIVISOR
-}
-
 /// A budget of bytes or cores.
-pub(crate) struct Budget {
+pub struct Budget {
     /// The sizes of the general and the small pool.
     pool_sizes: [u64; 2],
     /// The maximum that a tenant with more than one claim may hold of each pool.
@@ -58,9 +53,10 @@ struct Claim {
 }
 
 /// A reserved amount, released when dropped.
-pub(crate) struct BudgetPermit<'a> {
+pub struct BudgetPermit<'a> {
     budget: &'a Budget,
-    pub(crate) size: u64,
+    /// The reserved amount, which is less than the claim if that exceeded the budget.
+    pub size: u64,
     pool: usize,
     id: u64,
     acquired_at: Instant,
@@ -80,9 +76,14 @@ impl Drop for BudgetPermit<'_> {
 }
 
 impl Budget {
-    /// Creates a budget of `memory` bytes for decoding.
-    pub(crate) fn new(memory: u64) -> Self {
-        let pool_sizes = [max_image_memory(memory), memory - max_image_memory(memory)];
+    /// Returns the most that one claim can get of a budget that [`Budget::new`] creates with `memory` bytes.
+    pub const fn max_claim(memory: u64) -> u64 {
+        memory - memory / SMALL_POOL_DIVISOR
+    }
+
+    /// Creates a budget of `memory` bytes, with a pool for small claims.
+    pub fn new(memory: u64) -> Self {
+        let pool_sizes = [Self::max_claim(memory), memory - Self::max_claim(memory)];
         Self {
             pool_sizes,
             max_per_tenant: pool_sizes.map(|pool| pool - pool / 4),
@@ -102,7 +103,7 @@ impl Budget {
 
     /// Blocks until `size` is available, and reserves it. `size` is capped at the size of the general pool. Returns
     /// `None` if `deadline` passes first.
-    pub(crate) fn acquire(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
+    pub fn acquire(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
         let claim = Claim {
             tenant,
             size: size.min(self.pool_sizes[GENERAL_POOL]),
