@@ -52,7 +52,6 @@ impl Admin {
     /// # Errors
     /// Fails if the address cannot be bound.
     pub async fn serve(listen: &str, probes: Vec<Probes>, names: MetricsNames) -> Result<Option<Self>, AdminError> {
-        crate::metrics::record_start_time();
         crate::tls::register_reload_metrics();
         if matches!(listen, OFF | "") {
             return Ok(None);

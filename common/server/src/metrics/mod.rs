@@ -16,7 +16,6 @@ use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-pub(crate) use process::record_start_time;
 pub use process::{ProcessUsage, process_usage};
 pub use scrape::Scrape;
 

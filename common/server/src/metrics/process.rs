@@ -2,68 +2,44 @@
 
 use std::fs;
 use std::io;
-use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::Scrape;
 
 /// Linux counts CPU time in `/proc` in hundredths of a second, on every architecture.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-static START_TIME: LazyLock<SystemTime> = LazyLock::new(SystemTime::now);
-
-/// Adds the metrics of this process to `out`. A metric that cannot be read from `/proc` is omitted.
+/// Adds the metrics of this process to `out`.
 pub(super) fn scrape(out: &mut Scrape) {
-    let mut gauge = |name, help, value: Option<f64>| {
-        if let Some(value) = value {
-            out.gauge(name, help, &[], value);
-        }
-    };
+    #[cfg(target_os = "linux")]
+    scrape_gauges(out);
 
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident_bytes = parse_field(&status, "VmRSS:").map(|kib| kib * 1024.0);
-    gauge(
-        "omma_process_resident_memory_bytes",
-        "Resident memory of the process.",
-        resident_bytes,
-    );
-    gauge(
-        "omma_process_threads",
-        "Threads of the process.",
-        parse_field(&status, "Threads:"),
-    );
-
-    let open_file_count = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64);
-    gauge(
-        "omma_process_open_files",
-        "Open file descriptors, including sockets.",
-        open_file_count,
-    );
-
-    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    gauge(
-        "omma_process_max_open_files",
-        "Maximum number of open file descriptors.",
-        parse_field(&limits, "Max open files"),
-    );
-
-    let start_unix_seconds = START_TIME
-        .duration_since(UNIX_EPOCH)
-        .ok()
-        .map(|elapsed| elapsed.as_secs_f64());
-    gauge(
-        "omma_process_start_time_seconds",
-        "When the process started, in seconds since 1970.",
-        start_unix_seconds,
-    );
-
-    if let Some(seconds) = fs::read_to_string("/proc/self/stat")
-        .ok()
-        .as_deref()
-        .and_then(cpu_seconds)
-    {
+    // The collector rounds CPU time down to whole seconds, which is too coarse for rates and benchmarks.
+    if let Ok(usage) = process_usage(std::process::id()) {
         let help = "CPU time, user and system.";
-        out.counter("omma_process_cpu_seconds_total", help, &[], seconds);
+        out.counter("omma_process_cpu_seconds_total", help, &[], usage.cpu_seconds);
+    }
+}
+
+/// Adds the gauges of prometheus's process collector to `out`, under Omma's names.
+#[cfg(target_os = "linux")]
+fn scrape_gauges(out: &mut Scrape) {
+    use std::sync::LazyLock;
+
+    use prometheus::core::Collector;
+    use prometheus::process_collector::ProcessCollector;
+
+    static COLLECTOR: LazyLock<ProcessCollector> = LazyLock::new(ProcessCollector::for_self);
+
+    for family in COLLECTOR.collect() {
+        let name = match family.name() {
+            "process_resident_memory_bytes" => "omma_process_resident_memory_bytes",
+            "process_threads" => "omma_process_threads",
+            "process_open_fds" => "omma_process_open_files",
+            "process_max_fds" => "omma_process_max_open_files",
+            "process_start_time_seconds" => "omma_process_start_time_seconds",
+            _ => continue,
+        };
+        out.add_family(name, family);
     }
 }
 
@@ -91,11 +67,6 @@ pub fn process_usage(pid: u32) -> io::Result<ProcessUsage> {
         cpu_seconds: cpu_seconds(&stat).ok_or_else(malformed)?,
         resident_bytes: resident_kib * 1024.0,
     })
-}
-
-/// Records the current time as the start time of the process. Call it during startup.
-pub(crate) fn record_start_time() {
-    LazyLock::force(&START_TIME);
 }
 
 /// Parses the number that follows `name` on the first line that starts with `name`.
@@ -127,6 +98,26 @@ mod tests {
         let usage = process_usage(std::process::id()).unwrap();
         assert!(usage.resident_bytes > 1e5 && usage.cpu_seconds >= 0.0, "{usage:?}");
         assert!(process_usage(u32::MAX).is_err());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn each_documented_gauge_has_a_value() {
+        let mut out = Scrape::default();
+        scrape(&mut out);
+        let families: Vec<_> = out.into_families().collect();
+
+        for suffix in [
+            "resident_memory_bytes",
+            "threads",
+            "open_files",
+            "max_open_files",
+            "start_time_seconds",
+        ] {
+            let name = format!("omma_process_{suffix}");
+            let family = families.iter().find(|family| family.name() == name).expect(&name);
+            assert!(family.get_metric()[0].get_gauge().get_value() > 0.0, "{name}");
+        }
     }
 
     #[test]

@@ -27,6 +27,13 @@ impl Scrape {
         self.add(name, help, MetricType::COUNTER, metric);
     }
 
+    /// Adds the samples of a collector, under `name`.
+    #[cfg(target_os = "linux")]
+    pub(super) fn add_family(&mut self, name: &'static str, mut family: MetricFamily) {
+        family.set_name(name.to_owned());
+        self.0.insert(name, family);
+    }
+
     fn add(&mut self, name: &'static str, help: &'static str, kind: MetricType, metric: Metric) {
         let family = self.0.entry(name).or_insert_with(|| {
             let mut family = MetricFamily::default();
