@@ -11,24 +11,22 @@ use omma_common::backup;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::shutdown::Shutdown;
+use omma_nodes::cluster_map::cache::unknown_collection;
+use omma_nodes::cluster_map::{ClusterCache, ClusterMap, Collection};
+use omma_nodes::scatter::event_poll::EventPoll;
+use omma_nodes::scatter::hedge::HedgeDelay;
+use omma_nodes::scatter::skipped_groups::SkippedGroups;
 use omma_proto::RpcStatus;
 use omma_server::fair::QuotaGuard;
 use omma_server::serve::ConnectInfo;
+use omma_validate::DECLARED_TYPE_KEY;
+use omma_validate::Limits;
 use prost::Message;
 use tonic::Request;
 
 use crate::access::{
     AdmittedRequest, Authenticator, Caller, ClientId, Limiters, RejectionCost, RequestMemory, RequestTimeout, Scope,
 };
-use crate::cluster_map::cache::unknown_collection;
-use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
-use crate::config::Limits;
-use crate::scatter::event_poll::EventPoll;
-use crate::scatter::hedge::HedgeDelay;
-use crate::scatter::skipped_groups::SkippedGroups;
-
-/// The metadata key of an error about a value that cannot be converted to its attribute's declared type.
-pub(crate) const DECLARED_TYPE_KEY: &str = "declared_type";
 
 /// The client that the coordinator's own work is charged to.
 const SERVER_CLIENT: ClientId = ClientId(u64::MAX - 1);

@@ -23,26 +23,20 @@
 
 pub mod access;
 mod api;
-mod cluster_map;
 mod config;
 mod context;
-mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod local_api;
 mod log_format;
 mod metrics;
-mod node_client;
-mod node_latency;
 mod probes;
 mod reads;
 mod router;
-mod scatter;
 mod search;
 mod server;
-mod validate;
 
-pub use config::{AccessArgs, Args, HttpArgs, Limits};
+pub use config::{AccessArgs, Args, HttpArgs};
 pub use local_api::{LocalApi, RpcAccess, RpcService};
 pub use router::to_outcome_unknown;
 pub use server::{HttpPort, HttpServer, run};

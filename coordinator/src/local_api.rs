@@ -4,8 +4,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::ClusterMap;
 use omma_server::fair::QuotaGuard;
 use omma_server::serve::ConnectInfo;
+use omma_validate::Limits;
 use tokio::sync::watch;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
@@ -14,8 +16,7 @@ use tower::{BoxError, Layer};
 
 use crate::access::{AdmissionLayer, Authenticator, Caller, ClientId, Limiters, Role, WorkKind, out_of_memory};
 use crate::api::RPC_TABLE;
-use crate::cluster_map::ClusterMap;
-use crate::config::{AccessArgs, Limits};
+use crate::config::AccessArgs;
 use crate::context::Coordinator;
 
 /// A service that answers gRPC requests.

@@ -52,9 +52,6 @@ omma_server::metrics! {
         &[],
     )
     .with(&[]);
-    /// Hedged requests.
-    HEDGED_REQUESTS: Counter =
-        Counter::new("omma_hedged_requests_total", "Requests sent to a second replica because the first was slow.");
     /// Searches with partial results.
     PARTIAL_SEARCHES: Counter =
         Counter::new("omma_partial_searches_total", "Searches to which some shard groups did not respond in time.");

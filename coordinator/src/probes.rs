@@ -4,10 +4,10 @@
 
 use std::collections::HashMap;
 
+use omma_nodes::cluster_map::ClusterMap;
 use omma_server::admin::HealthSource;
 use omma_server::metrics::Scrape;
 
-use crate::cluster_map::ClusterMap;
 use crate::context::Coordinator;
 
 impl HealthSource for Coordinator {

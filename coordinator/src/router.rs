@@ -12,17 +12,17 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::error::{SLOTS_MOVED_KEY, is_transient};
+use omma_nodes::node_client::{NodeClient, NodeRequest, RequestKind};
+use omma_nodes::scatter::coverage::fan_out_timeout;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
+use omma_nodes::scatter::replica::send_to_replica;
+use omma_nodes::scatter::retry_budget::RetryBudget;
 use omma_proto_internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
 
 use crate::access::Restrict;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::error::{SLOTS_MOVED_KEY, is_transient};
-use crate::node_client::{NodeClient, NodeRequest, RequestKind};
-use crate::scatter::coverage::fan_out_timeout;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::scatter::replica::send_to_replica;
-use crate::scatter::retry_budget::RetryBudget;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
 ///

@@ -8,6 +8,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use omma_common::shutdown::Shutdown;
+use omma_nodes::cluster_map::{ClusterCache, Recoveries};
+use omma_nodes::node_client::NodePool;
 use omma_server::admin::{HealthSource, Probes};
 use omma_server::rpc::{RpcLayer, TracePolicy};
 use omma_server::security::{http_port_security, peer_dialer, public_port_security};
@@ -22,11 +24,9 @@ use tower::{BoxError, ServiceBuilder, service_fn};
 
 use crate::access::{AdmissionLayer, Authenticator};
 use crate::api::{Api, RPC_TABLE, transport_errors};
-use crate::cluster_map::{ClusterCache, Recoveries};
 use crate::config::{Args, HttpArgs};
 use crate::context::Coordinator;
 use crate::local_api::{LocalApi, RpcService};
-use crate::node_client::NodePool;
 
 /// The interval and timeout of pings to clients, which detect dead connections.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -112,6 +112,7 @@ async fn run_until_shutdown(
 
     let coordinator = build_coordinator(&args, shutdown.clone()).await?;
     crate::metrics::init();
+    omma_nodes::init_metrics();
     let source: Arc<dyn HealthSource> = coordinator.clone();
     args.probes.set_health_source(&source);
     let (health, health_service) = tonic_health::server::health_reporter();

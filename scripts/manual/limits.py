@@ -114,7 +114,7 @@ def evaluate_constant(path, name):
 
 def flag_default_constants():
     """Returns the names of the constants from which the coordinator's flags take their defaults."""
-    files = [ROOT / "coordinator/src/config.rs", *(ROOT / "coordinator/src/config").glob("*.rs")]
+    files = [ROOT / "coordinator/validate/src/limits.rs", *(ROOT / "coordinator/validate/src/limits").glob("*.rs")]
     return {name for file in files for name in re.findall(r"\bMAX_\w+", file.read_text())}
 
 

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::truncate_collection_name;
+use omma_nodes::error::PARTIALLY_APPLIED_KEY;
 use omma_server::log_limit::{LogLimit, LogPermit};
 use omma_server::serve::ConnectInfo;
 use tonic::codegen::http::Request;
@@ -18,7 +19,6 @@ use tonic::codegen::http::Request;
 use self::details::Details;
 pub(crate) use self::details::{Change, Effect};
 use super::Caller;
-use crate::error::PARTIALLY_APPLIED_KEY;
 
 /// The maximum size of the IDs on one line, before escaping. Container runtimes split log lines at 16 KiB.
 const MAX_ID_BYTES_PER_LINE: usize = 6 << 10;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use omma_common::cpu::core_count;
 use omma_common::error::{ApiError, Reason};
 use omma_server::fair::{ClientSemaphores, FairQuota, FairSemaphore, QuotaGuard};
+use omma_validate::Limits;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -20,7 +21,6 @@ use tokio::task::JoinSet;
 use super::caller::ClientId;
 use super::rejections::{RejectionCost, RejectionThrottle};
 use super::scheduler::FairScheduler;
-use crate::config::Limits;
 use crate::metrics::REJECTED_REQUESTS;
 
 /// Messages up to this size do not count against `--request-memory-mib`. `--max-requests` keeps their total small.

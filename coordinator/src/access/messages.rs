@@ -160,7 +160,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::config::Limits;
+    use omma_validate::Limits;
 
     fn limiters() -> Arc<Limiters> {
         Limiters::new(&Limits {

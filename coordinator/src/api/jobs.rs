@@ -7,12 +7,14 @@ use omma_cluster::duplicates::state::read_matches;
 use omma_cluster::schema::built_in::DUPLICATE_MATCHES;
 use omma_common::error::{ApiError, Reason};
 use omma_common::session::Session;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
     GroupImage, IdempotencyKey, JobEntry, ListGroupRequest, MetadataRejection, SetJobState, SkippedBy,
 };
+use omma_validate as validate;
 
 use super::rpc::propose::propose;
 use super::rpc::rejections::generic_rejection_error;
@@ -21,8 +23,6 @@ use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
 use crate::reads::{self, pages};
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate;
 
 /// The group ID of a job part for which no shard group has reported progress yet.
 const UNREPORTED_GROUP: u32 = 0;

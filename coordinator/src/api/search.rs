@@ -5,17 +5,18 @@ use std::sync::Arc;
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{DEFAULT_MAX_TOTAL, MAX_PAGE_BYTES, MAX_QUERIES};
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
+use omma_validate::filter;
 use prost::Message;
 
 use crate::access::Scope;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 use crate::search::{self, MAX_CONCURRENT_ENCODINGS, PageToken, Plan, QueryInputs, SearchOptions, StatisticsSource};
-use crate::validate::{self, filter};
 
 /// Limits on the total size of all filters in a batch, after parameter substitution. They are needed because each shard
 /// group receives all filters of the batch in one message.

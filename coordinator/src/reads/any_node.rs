@@ -8,11 +8,11 @@ use futures::{StreamExt, TryFutureExt};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_common::retry::Backoff;
+use omma_nodes::error::RetryAction;
+use omma_nodes::node_client::NodeRequest;
+use omma_nodes::scatter::retry_budget::MAX_RETRY_TIME;
 
 use crate::context::Context;
-use crate::error::RetryAction;
-use crate::node_client::NodeRequest;
-use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
 /// If a node completes no request from this module for this long, it may be frozen, and the next node is tried as well.
 /// A node that still completes other requests is merely busy, and hedging would only multiply the load.

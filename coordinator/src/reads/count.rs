@@ -9,16 +9,16 @@ use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::attribute_keys::CountKey;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
 
 use self::top_values::MergedCounts;
 use super::hidden;
 use super::missing::{MissingCounts, fields_used_by};
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 
 /// The number of rarer values that one request compares, in all shard groups and attributes together. Each takes about
 /// 18 bytes in a response.

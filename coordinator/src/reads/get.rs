@@ -7,14 +7,14 @@ use futures::future::try_join_all;
 use omma_cluster::schema::{FieldView, values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
+use omma_nodes::cluster_map::ClusterMap;
+use omma_nodes::scatter::coverage::fan_out_timeout;
+use omma_nodes::scatter::retry_budget::RetryBudget;
+use omma_nodes::scatter::skipped_groups::SkippedGroups;
 use omma_proto_internal::v1::{self as node, GroupImage};
 
-use crate::cluster_map::ClusterMap;
 use crate::router::GroupReader;
 use crate::router::moves::{partition_by_group, retry_if_moved};
-use crate::scatter::coverage::fan_out_timeout;
-use crate::scatter::retry_budget::RetryBudget;
-use crate::scatter::skipped_groups::SkippedGroups;
 
 /// The number of images to read at a time while filling a response, if they include thumbnails or embeddings.
 pub(crate) const BATCH_SIZE_WITH_BLOBS: usize = 100;

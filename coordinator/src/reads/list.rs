@@ -12,18 +12,19 @@ use omma_common::error::ApiError;
 use omma_common::filter::{begins_with, exists};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1::{self as pb, Filter};
 use omma_proto_internal::v1::{self as node, GroupImage};
+use omma_validate as validate;
+use omma_validate::filter;
 use prost::Message;
 
 use super::missing::{MissingCounts, fields_used_by};
 use super::unknown_attributes::AttributeHints;
 use super::{hidden, pages, unknown_attributes};
 use crate::access::Scope;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::validate::{self, filter};
 
 /// The maximum number of bytes by which a value grows in the public response, where a name replaces its field ID.
 const MAX_FIELD_NAME_OVERHEAD: usize = 96;

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::FieldId;
 use omma_proto::v1::Filter;
-
-use crate::validate::filter::{negated_attributes, required_attributes};
+use omma_validate::filter::{negated_attributes, required_attributes};
 
 /// The number of images that lack each field, summed over shard groups.
 #[derive(Debug, Clone, Default)]

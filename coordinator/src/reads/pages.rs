@@ -3,10 +3,10 @@
 use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use omma_cluster::schema::values::Values;
 use omma_common::error::ApiError;
+use omma_validate as validate;
 use prost::Message;
 
 use crate::context::Context;
-use crate::validate;
 
 const DEFAULT_PAGE_SIZE: usize = 100;
 pub(crate) const MAX_PAGE_SIZE: usize = 1000;

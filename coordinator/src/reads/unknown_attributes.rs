@@ -8,12 +8,12 @@ use futures::future::join_all;
 use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::filter::exists;
 use omma_proto::v1::Filter;
+use omma_validate::filter::{leaf_conditions, required_attributes};
+use omma_validate::mistyped::{range_type_check, retyped_condition};
 
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::validate::filter::{leaf_conditions, required_attributes};
-use crate::validate::mistyped::{range_type_check, retyped_condition};
 
 /// The maximum number of attributes that are checked for one request.
 const MAX_CHECKED_ATTRIBUTES: usize = 16;

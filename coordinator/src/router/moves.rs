@@ -11,9 +11,9 @@ use std::sync::Arc;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_common::retry::Backoff;
+use omma_nodes::cluster_map::ClusterMap;
 
 use super::is_slots_moved_error;
-use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 
 /// The `min_epoch` of a request that any version of the cluster map can route.

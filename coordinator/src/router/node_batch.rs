@@ -9,13 +9,13 @@ use std::time::Instant;
 
 use futures::future::select_all;
 use omma_common::ids::GroupId;
+use omma_nodes::cluster_map::ClusterMap;
+use omma_nodes::cluster_map::leader_requests::{client_for_node, wait_for_new_leader};
+use omma_nodes::cluster_map::leaders::Leader;
+use omma_nodes::node_client::NodeClient;
 use omma_proto_internal::v1::{Group, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest};
 
 use super::GroupReader;
-use crate::cluster_map::ClusterMap;
-use crate::cluster_map::leader_requests::{client_for_node, wait_for_new_leader};
-use crate::cluster_map::leaders::Leader;
-use crate::node_client::NodeClient;
 
 /// A node and the shard groups to query on it. The node is `None` for groups without a known leader or replica.
 type NodeBatch<'a, T> = (Option<Arc<NodeClient>>, Vec<(&'a Group, T)>);

@@ -1,9 +1,8 @@
 //! Prepares a query's boosts for the shard groups, which evaluate them.
 
 use omma_proto::v1::Boost;
+use omma_validate::filter::{negated_attributes, required_attributes};
 use prost_types::Timestamp;
-
-use crate::validate::filter::{negated_attributes, required_attributes};
 
 /// Scales the weights to raw model scores. `score_span` is the model's match threshold minus its typical score for
 /// unrelated images. Relevance is calibrated by the same span, so a weight has the same effect with every model.

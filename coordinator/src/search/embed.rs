@@ -11,13 +11,14 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
+use omma_validate as validate;
+use omma_validate::Limits;
+use omma_validate::QueryTarget;
 
 use super::MAX_CONCURRENT_ENCODINGS;
 use super::encode::QueryEncoder;
 use super::field_selection::select_fields;
-use crate::config::Limits;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTarget};
 
 /// Returns the name of the field that was used, and the result for each input.
 pub(crate) async fn embed(

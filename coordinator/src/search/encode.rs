@@ -17,17 +17,18 @@ use omma_cluster::schema::{FieldView, values};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
 use omma_common::vector;
+use omma_nodes::node_client::NodeRequest;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{self as pb, Filter, SearchTimings};
 use omma_proto_internal::v1::encode_text_response::Encoding;
 use omma_proto_internal::v1::{self as node, Calibration, ScoreScale};
+use omma_validate as validate;
+use omma_validate::QueryTarget;
 
 use super::combine::{self, WeightedEmbedding};
 use crate::metrics::ENCODE_SECONDS;
-use crate::node_client::NodeRequest;
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTarget};
 
 /// A query, encoded for one field.
 #[derive(Debug)]

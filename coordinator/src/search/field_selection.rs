@@ -9,11 +9,11 @@ use std::ops::RangeInclusive;
 use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_VECTOR_FIELDS;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1::WeightedField;
 use omma_proto::v1::weighted_target::Target;
-
-use crate::cluster_map::Collection;
-use crate::validate::{self, QueryTarget};
+use omma_validate as validate;
+use omma_validate::QueryTarget;
 
 const WEIGHT_RANGE: RangeInclusive<f32> = 0.001..=100.0;
 

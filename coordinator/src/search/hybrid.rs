@@ -7,6 +7,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto_internal::v1::ScoreScale;
+use omma_validate::QueryTarget;
 
 use super::encode::{EncodedQuery, QueryEncoder};
 use super::field_selection::select_fields;
@@ -14,7 +15,6 @@ use super::inputs::positive_text;
 use super::keywords::Keywords;
 use super::{Plan, QueryInputs, StatisticsSource, retrievers};
 use crate::router::GroupReader;
-use crate::validate::QueryTarget;
 
 /// Converts scores to relevance for a query that has only a date or exclusions. All of its hits score 1. That is so far
 /// above this match threshold that their relevance is 1 too.

@@ -5,17 +5,18 @@
 use omma_common::error::ApiError;
 use omma_common::filter::{any_has_words, any_of};
 use omma_common::limits::MAX_WORDS;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto_internal::v1::KeywordQuery;
 use omma_text::{parse_clauses, without_exclusions};
+use omma_validate as validate;
+use omma_validate::QueryTarget;
 
 use super::keywords::{self, KeywordSource, Keywords};
 use super::query_parser::{self, Negation};
 use super::text_boosts;
-use crate::cluster_map::Collection;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTarget};
 
 /// The validated and analyzed inputs of one query.
 #[derive(Debug, Default)]

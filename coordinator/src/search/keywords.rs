@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use omma_cluster::plan;
+use omma_nodes::cluster_map::Collection;
 use omma_proto_internal::v1::{Bonus, GroupHit, KeywordAttribute, KeywordQuery, KeywordStatistics, ScoreScale};
 use omma_text::{HYBRID_MIN_SCORE, QueryAnalyzer, Scorer, tokenize};
 
 use super::Plan;
-use crate::cluster_map::Collection;
 
 /// The bonus for a keyword score of 1, as a multiple of the [`score_span`]. With this bonus, a full keyword match
 /// outranks the semantic hits, whereas a partial match ranks among them.

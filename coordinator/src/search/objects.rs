@@ -12,16 +12,16 @@ use omma_cluster::schema::FieldView;
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::error::{ApiError, Reason};
 use omma_common::models::is_detector;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::coverage::add_failures;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 use omma_proto_internal::v1::EncodeImageRequest;
 
 use super::page::PlanResult;
 use super::{PageToken, SearchOptions, execute, plan_page};
-use crate::cluster_map::Collection;
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
-use crate::scatter::coverage::add_failures;
 
 /// The default of `ObjectQuery.min_score`. It is lower than that of a field, because a user can ignore a wrong box, but
 /// cannot choose a missing one.

@@ -5,10 +5,10 @@ use std::time::Instant;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::limits::MAX_ATTRIBUTES;
+use omma_nodes::scatter::coverage::fan_out_timeout;
+use omma_validate as validate;
 
 use crate::context::Context;
-use crate::scatter::coverage::fan_out_timeout;
-use crate::validate;
 
 /// The validated options of a search, batch search or recommendation.
 #[derive(Debug, Clone, Copy)]

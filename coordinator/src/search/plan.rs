@@ -13,6 +13,7 @@ use omma_common::ids::FieldId;
 use omma_proto::v1::{Filter, Moment, ParsedQuery, SearchStep, SearchTimings};
 use omma_proto_internal::v1::retriever::Kind;
 use omma_proto_internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
+use omma_validate::ResultSetOptions;
 
 use super::report::FanOutReport;
 use super::stages::{MergeMoments, QueryStages};
@@ -20,7 +21,6 @@ use super::statistics::QueryStatistics;
 use super::steps::Steps;
 use super::{PageToken, SearchOptions, boosts, keywords};
 use crate::router::{GroupReader, ScatterRequest};
-use crate::validate::ResultSetOptions;
 
 /// Everything that is needed to execute one query.
 #[derive(Debug, Default)]

@@ -10,6 +10,8 @@ use omma_common::filter::all_of;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto_internal::v1::{Collapse, GroupQuery};
+use omma_validate as validate;
+use omma_validate::{QueryTarget, ResultSetOptions, filter};
 use prost::Message;
 
 use super::hybrid::{self, HybridPlan};
@@ -20,7 +22,6 @@ use super::statistics::StatisticsSource;
 use super::{PageToken, Plan, SearchOptions, Threshold, boosts, keywords};
 use crate::reads::hidden;
 use crate::router::GroupReader;
-use crate::validate::{self, QueryTarget, ResultSetOptions, filter};
 
 /// The minimum relevance of a result set if the query sets no minimum. Vector search gives every image a score, so
 /// without a minimum, totals and facets would mostly count unrelated images. A search without a semantic part

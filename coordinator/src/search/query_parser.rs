@@ -7,9 +7,9 @@ use omma_common::filter::parse;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{Filter, ParsedQuery};
 use omma_text::{Clause, parse_clauses};
+use omma_validate::QueryTarget;
 
 use self::period::{NEUTRAL_PREPOSITIONS, Period};
-use crate::validate::QueryTarget;
 
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
 /// Words that may stand between a negation and the word that it negates.

@@ -15,6 +15,8 @@ use omma_common::vector::{normalize, to_bytes};
 use omma_learn::{Interest, nearest_neighbor};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
+use omma_validate as validate;
+use omma_validate::filter;
 
 use super::combine::{self, WeightedEmbedding};
 use super::page::{PageHit, PlanResult};
@@ -23,7 +25,6 @@ use super::{PageToken, Plan, SearchOptions, execute};
 use crate::reads::{get, hidden};
 use crate::router::GroupReader;
 use crate::search::planner::collapse_by_duplicate_group;
-use crate::validate::{self, filter};
 
 /// The maximum number of interests. Each one costs a search.
 const MAX_INTERESTS: usize = 16;

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_nodes::scatter::coverage::{check_coverage, coverage};
 use omma_proto::v1::Coverage;
 use omma_proto_internal::v1::{GroupHits, SearchGroupResponse};
 
 use crate::metrics::PARTIAL_SEARCHES;
 use crate::reads::missing::MissingCounts;
 use crate::router::GroupResults;
-use crate::scatter::coverage::{check_coverage, coverage};
 
 /// The combined outcome of all requests that one search sends to the shard groups. A search may take several rounds,
 /// each of which sends one request to every group. A group that fails in any round is reported to the client in

@@ -6,6 +6,7 @@ use omma_cluster::schema::{FieldView, Schema};
 use omma_common::filter::{all_of, exists};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::GroupHit;
+use omma_validate::filter;
 
 use super::page::{PageHit, PlanResult};
 use super::plan::Ranking;
@@ -13,7 +14,6 @@ use super::report::FanOutReport;
 use super::{Plan, SearchOptions, boosts, keywords, relevance, text_boosts};
 use crate::reads::{missing, unknown_attributes};
 use crate::router::GroupReader;
-use crate::validate::filter;
 
 /// Builds the result of `plan`. [`PlanResult::into_page`] later adds attributes, thumbnails and the page token.
 pub(super) fn build(

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use omma_cluster::plan::previous_pages::fingerprint;
 use omma_common::error::{ApiError, Reason};
+use omma_nodes::scatter::coverage::{check_coverage, fan_out_timeout};
 use omma_proto::v1::SearchStep;
 use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics, SearchGroupRequest, SearchGroupResponse};
 use prost::Message;
@@ -17,7 +18,6 @@ use tokio::sync::OnceCell;
 use super::{QueryInputs, SearchOptions};
 use crate::metrics::PARTIAL_SEARCHES;
 use crate::router::{GroupReader, GroupResults};
-use crate::scatter::coverage::{check_coverage, fan_out_timeout};
 
 /// The statistics of one keyword query, in the form that a page token stores.
 #[derive(Clone, PartialEq, Message)]

@@ -12,17 +12,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use omma_cluster::plan::previous_pages::{fingerprint, split_fingerprints};
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::PreviousPages;
+use omma_validate as validate;
+use omma_validate::Limits;
 use prost::Message;
 use prost_types::Timestamp;
 
 use super::boosts;
 use super::page::PageHit;
 use super::statistics::QueryStatistics;
-use crate::cluster_map::Collection;
-use crate::config::Limits;
-use crate::validate;
 
 /// The maximum pagination depth, as a multiple of `--max-k`. Deep pages are expensive: page n costs as much as one
 /// search for the hits of all n pages.

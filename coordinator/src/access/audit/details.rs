@@ -2,10 +2,10 @@
 
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_ID_BYTES, MAX_IDS};
+use omma_nodes::error::item_error_reason;
 use omma_proto::v1 as pb;
 
 use super::may_have_taken_effect;
-use crate::error::item_error_reason;
 use crate::log_format::{format_bounded, format_filter};
 
 /// What a write asks to change.

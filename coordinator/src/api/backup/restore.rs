@@ -9,20 +9,20 @@ use omma_cluster::schema;
 use omma_common::backup::unfinished_restore;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_BACKUP_ID_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{self as node, MetadataRejection};
+use omma_validate as validate;
 
 use crate::api::collections::define;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::{collection_error, creation_error};
 use crate::api::rpc::request_id::{WriteId, build_idempotency_key};
 use crate::api::subscriptions::manage;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::count;
 use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
-use crate::validate;
 
 /// The maximum number of images in one `RestoreImages` request.
 const MAX_IMAGES: usize = 256;

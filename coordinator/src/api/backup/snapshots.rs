@@ -7,15 +7,15 @@ use omma_cluster::slot::SLOT_COUNT;
 use omma_common::backup::{MAX_KEYS_PER_READ, check_not_restoring};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_nodes::cluster_map::cache::unknown_collection;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
+use omma_validate as validate;
 use prost::Message;
 
 use crate::access::Scope;
-use crate::cluster_map::cache::unknown_collection;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::validate;
 
 /// Identifies a snapshot on a replica. The client holds this state, so that any coordinator can serve the next page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,13 +6,13 @@ mod group;
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{ClusterHealth, HealthState, NodeState};
 use omma_proto_internal::v1::Node;
 
 use self::group::GroupFault;
 pub(super) use self::group::GroupHealth;
 use super::status::NodeStatuses;
-use crate::cluster_map::ClusterMap;
 
 /// The maximum number of groups or nodes that one message names.
 const MAX_LISTED_NAMES: usize = 8;

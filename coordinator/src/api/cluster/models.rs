@@ -10,17 +10,17 @@ use futures::future::join_all;
 use omma_cluster::model_files;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
+use omma_nodes::error::{NodeRequestError, RetryAction};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{self as node, MetadataRejection};
+use omma_validate as validate;
 
 use crate::api::rpc::model_files::{node_addresses, send_to_node};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
-use crate::error::{NodeRequestError, RetryAction};
-use crate::validate;
 
 pub(crate) async fn list(context: Context, _: pb::ListModelsRequest) -> Result<pb::ListModelsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;

@@ -4,13 +4,13 @@
 use std::time::SystemTime;
 
 use omma_common::ids::{GroupId, NodeId};
+use omma_nodes::cluster_map::ClusterMap;
+use omma_nodes::cluster_map::map::slot_count;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{Group, ReplicaMove, SlotMove, SlotState, StoredSlotMove};
 use prost_types::Timestamp;
 
 use super::status::NodeStatuses;
-use crate::cluster_map::ClusterMap;
-use crate::cluster_map::map::slot_count;
 
 /// A replica has caught up if it is at most this many log entries behind. Shard nodes use the same threshold.
 const MAX_LAG_ENTRIES: u64 = 1_000;

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use omma_cluster::slot::SLOT_COUNT;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
+use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{self as pb, NodeState};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{IdempotencyKey, MetadataRejection, RemoveNode, SetGroups, SetMovesPaused, SetNodeState};
@@ -15,7 +16,6 @@ use super::{moves, status};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::reads::pages;
 

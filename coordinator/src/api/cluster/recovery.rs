@@ -6,9 +6,9 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_IDS;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{GetMetadataRequest, RunRecoveryRequest};
+use omma_validate as validate;
 
 use crate::context::Context;
-use crate::validate;
 
 /// Forwards the request to the first survivor that responds. Nothing here may depend on a quorum.
 pub(crate) async fn recover(

@@ -9,12 +9,12 @@ use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_nodes::cluster_map::map::slot_count;
+use omma_nodes::cluster_map::{ClusterCache, ClusterMap};
 use omma_proto::v1::{Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus, SyncState};
 use omma_proto_internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
 
 use super::health::GroupHealth;
-use crate::cluster_map::map::slot_count;
-use crate::cluster_map::{ClusterCache, ClusterMap};
 
 /// How long to wait for a node's status.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,12 +4,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{self as node, MetadataRejection};
+use omma_validate as validate;
 
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
 use crate::context::Context;
-use crate::validate;
 
 /// Returns the collection that `alias` currently points to, or an empty string if the alias does not exist. Checks that
 /// the caller has access to both the alias and that collection.

@@ -8,12 +8,13 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_FIELDS;
 use omma_common::models::{is_embedding_model, uncropped_space};
 use omma_common::source;
+use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::FieldSource;
+use omma_validate as validate;
+use omma_validate::FieldContext;
 
-use crate::cluster_map::ClusterMap;
 use crate::context::Context;
-use crate::validate::{self, FieldContext};
 
 /// The cluster state that is needed to resolve field definitions.
 pub(crate) struct FieldResolver {

@@ -7,19 +7,19 @@ use std::time::{Duration, SystemTime};
 use futures::future::{join_all, try_join_all};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_nodes::cluster_map::map::RetainedCollection;
+use omma_nodes::cluster_map::{Collection, send_to_leader};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{self as node, MetadataRejection};
+use omma_validate as validate;
 
 use super::manage;
 use crate::access::Caller;
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::{collection_error, creation_error};
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::map::RetainedCollection;
-use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
-use crate::validate;
 
 /// How long a deletion waits for a shard node to learn of it. This is longer than the interval at which coordinators
 /// poll the metadata, so after this time they no longer send requests for the collection.

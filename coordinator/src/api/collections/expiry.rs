@@ -3,13 +3,13 @@
 
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, at_least, exists, not};
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::attributes::timestamp;
 use prost_types::Timestamp;
 
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 
 /// 0001-01-01, the earliest time that an attribute can have.
 const EARLIEST_TIME: Timestamp = Timestamp {

@@ -9,9 +9,14 @@ use bytes::Bytes;
 use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, decode, exists};
+use omma_nodes::cluster_map::cache::unknown_collection;
+use omma_nodes::cluster_map::{ClusterMap, Collection};
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
 use omma_proto_internal::v1::metadata_command::Command;
+use omma_validate as validate;
+use omma_validate::filter;
 
 use super::define::FieldResolver;
 use super::weights;
@@ -20,13 +25,9 @@ use crate::api::rpc::propose::change_collection;
 use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
 use crate::api::subscriptions::manage::notify_shard_groups;
-use crate::cluster_map::cache::unknown_collection;
-use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
     let idempotency_key = build_idempotency_key(&context, &request, &request.request_id)?;

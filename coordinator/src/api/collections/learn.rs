@@ -8,16 +8,16 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
 use omma_common::vector::to_bytes;
 use omma_learn::{Method, SelectedModel};
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::cluster_map::cache::unknown_collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
 
 use super::fields;
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::Collection;
-use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate;
 
 const DEFAULT_FIELD_NAME: &str = "learned";
 

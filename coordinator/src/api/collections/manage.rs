@@ -5,20 +5,20 @@ use std::time::SystemTime;
 
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_PAGE_BYTES;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::cluster_map::cache::unknown_collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
 use omma_proto_internal::v1::metadata_command::Command;
+use omma_validate as validate;
 
 use super::{define, expiry, namespaces};
 use crate::api::cluster::status;
 use crate::api::rpc::propose::{change_collection, propose, refresh_cluster_map};
 use crate::api::rpc::rejections::creation_error;
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::Collection;
-use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
 use crate::reads::{count, pages};
-use crate::validate;
 
 pub(crate) async fn create(
     context: Context,

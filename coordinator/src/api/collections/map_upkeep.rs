@@ -16,21 +16,21 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_IDS;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::error::is_transient;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{GroupImage, MetadataRejection, ReplaceMap};
+use omma_validate as validate;
 
 use super::stored_weights;
 use super::weights::sample;
 use super::weights::stored_layout::{CheckedLayout, Placement, StoredLayout};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
-use crate::cluster_map::Collection;
 use crate::context::{Context, Coordinator};
-use crate::error::is_transient;
 use crate::reads::get;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate;
 
 /// How often the coordinator looks for maps that are due for a check.
 const TICK: Duration = Duration::from_secs(1);

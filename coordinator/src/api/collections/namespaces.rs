@@ -10,16 +10,16 @@ use futures::FutureExt;
 use omma_cluster::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, exists};
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{StartDuplicates, UpdateCollection};
 
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
 use crate::api::rpc::rejections::generic_rejection_error;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 
 /// Enables the setting before a caller with a namespace writes to `collection`.
 pub(crate) async fn record_writer(context: &Context, collection: &Collection) -> Result<(), ApiError> {

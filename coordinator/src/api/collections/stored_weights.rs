@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use omma_cluster::schema::FieldView;
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
+use omma_validate as validate;
 
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::any_node;
-use crate::validate;
 
 /// The request parameter that error messages refer to.
 const PARAMETER_NAME: &str = "field";

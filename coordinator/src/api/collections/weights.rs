@@ -14,14 +14,15 @@ use omma_cluster::schema::FieldView;
 use omma_common::error::{ApiError, Reason};
 use omma_common::source;
 use omma_common::vector::to_bytes;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
 
 use super::stored_weights;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::{search, validate};
+use crate::search;
 
 /// Fills in the weights of a tags or map field. Other fields are returned unchanged.
 pub(super) async fn compute_if_missing(

@@ -13,20 +13,20 @@ use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
 use omma_common::session::Session;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::{self as pb, Decision};
 use omma_proto_internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
+use omma_validate as validate;
 
 use super::kept_copies;
 use super::member::{self, StoredImage};
 use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
 use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
 use crate::router::{GroupReader, to_outcome_unknown};
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate;
 
 /// The change for each image ID, with the name of the request field that listed it.
 type Changes = BTreeMap<String, (&'static str, DuplicateChange)>;

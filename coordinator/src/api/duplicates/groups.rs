@@ -12,6 +12,8 @@ use omma_common::error::ApiError;
 use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::attributes::{integer, string};
 use omma_proto::v1::{self as pb, DuplicateKind};
 use omma_proto_internal::v1::Origin;
@@ -21,13 +23,11 @@ use super::member::{self, StoredImage};
 use super::page_size;
 use super::response::{build_group, is_implied_by_first_page};
 use crate::api::collections::namespaces;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
 use crate::reads::list::{self, Page};
 use crate::reads::pages;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 
 /// The number of groups on a page.
 const DEFAULT_PAGE_SIZE: i32 = 100;

@@ -7,20 +7,20 @@ use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{GroupImage, MatchImagesRequest};
+use omma_validate as validate;
 
 use super::page_size;
 use crate::access::Scope;
 use crate::api::collections::namespaces;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
 use crate::reads::list::{self, Page};
 use crate::router::GroupReader;
 use crate::router::moves::{ANY_EPOCH, retry_if_moved};
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate;
 
 /// The number of images that one page of a comparison checks.
 const DEFAULT_PAGE_SIZE: i32 = 32;

@@ -14,13 +14,13 @@ use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATE_GROUP_SIZE, MAX_SEPARATIONS};
+use omma_nodes::cluster_map::Collection;
 use omma_proto::attributes::string;
 use omma_proto::v1::Decision;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto_internal::v1::{DuplicateState, GroupImage};
 use prost::Message;
 
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::list;
 use crate::router::GroupReader;

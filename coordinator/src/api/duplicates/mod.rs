@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::StartDuplicates;
 use omma_proto_internal::v1::metadata_command::Command;
@@ -26,7 +27,6 @@ use super::jobs;
 use super::rpc::propose::propose;
 use super::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::to_outcome_unknown;
 

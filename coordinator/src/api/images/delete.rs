@@ -10,17 +10,17 @@ use std::sync::Arc;
 use futures::future::join_all;
 use omma_common::error::ApiError;
 use omma_common::session::Session;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::error::PARTIALLY_APPLIED_KEY;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
+use omma_validate as validate;
 
 use crate::access::may_have_taken_effect;
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::error::PARTIALLY_APPLIED_KEY;
 use crate::router::moves::{ANY_EPOCH, Round, follow_moves, partition_by_group};
 use crate::router::{is_slots_moved_error, to_outcome_unknown};
-use crate::validate;
 
 pub(crate) async fn delete_images(
     context: Context,

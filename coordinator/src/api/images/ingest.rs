@@ -26,6 +26,7 @@ use omma_proto::v1 as pb;
 use omma_server::fair::QuotaGuard;
 use omma_server::log_limit::{LogLimit, LogPermit};
 use omma_server::serve::ConnectInfo;
+use omma_validate as validate;
 use tokio::sync::mpsc;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,7 +44,6 @@ use crate::api::rpc::RpcResult;
 use crate::api::rpc::request::PublicRequest;
 use crate::api::rpc::response::PublicResponse;
 use crate::context::Context;
-use crate::validate;
 
 /// The fixed memory cost of the task and the RPCs that write one message.
 const WRITE_OVERHEAD_BYTES: usize = 128 << 10;

@@ -15,10 +15,13 @@ use omma_common::error::ApiError;
 use omma_common::file_attributes::{PAGE_TEXT, WARNINGS};
 use omma_common::filter::{all_of, exists, not};
 use omma_common::retry::Backoff;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{AnnounceSchemaRequest, MatchingUpdate, StartDeletion, StartUpdate};
+use omma_validate::{filter, mistyped, updates};
 use prost::Message;
 
 use crate::api::jobs;
@@ -26,13 +29,10 @@ use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::build_idempotency_key;
 use crate::api::subscriptions::manage::send_to_all_groups;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count_images, missing_counts};
 use crate::reads::unknown_attributes;
 use crate::router::{GroupReader, to_outcome_unknown};
-use crate::scatter::read_consistency::ReadConsistency;
-use crate::validate::{filter, mistyped, updates};
 
 /// The longest time that a request waits for its job to finish.
 const MAX_WAIT: Duration = Duration::from_secs(2);

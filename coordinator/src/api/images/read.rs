@@ -8,16 +8,17 @@ use std::sync::Arc;
 use omma_cluster::schema::image::ImageSelection;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_COUNTED_ATTRIBUTES, MAX_PAGE_BYTES};
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{GetImagesRequest, GroupImage};
+use omma_validate as validate;
+use omma_validate::filter;
 
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count_by_period;
 use crate::reads::list::{self, Page};
 use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
-use crate::validate::{self, filter};
 
 /// The default for `max_values`, the number of distinct values that are returned for each attribute.
 const DEFAULT_MAX_VALUES: usize = 100;

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::error::with_field_path;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
+use omma_validate::updates;
 
 use super::upsert::replay::replay_or_reject;
 use super::upsert::{ImageWrite, scatter_writes};
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::error::with_field_path;
-use crate::validate::updates;
 
 impl ImageWrite for pb::AttributeUpdate {
     fn id(&self) -> &str {

@@ -18,20 +18,20 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use omma_common::session::Session;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::error::with_field_path;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
 use omma_proto_internal::v1 as node;
+use omma_validate as validate;
 use prost::Message;
 
 use self::repeats::{BlockedIds, split_into_passes};
 use crate::access::Role;
 use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::error::with_field_path;
 use crate::router::moves::{ANY_EPOCH, Round, follow_moves};
 use crate::router::{is_slots_moved_error, to_outcome_unknown};
-use crate::validate;
 
 /// The maximum number of images in one batch.
 const MAX_BATCH_IMAGES: usize = 256;

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::node_latency::NODE_LATENCY;
+use omma_validate as validate;
 use prost::Message;
 
 use super::request::PublicRequest;
 use super::response::PublicResponse;
 use super::slow_query::QueryTimer;
 use crate::access::Scope;
-use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::node_latency::NODE_LATENCY;
-use crate::validate;
 
 /// Extracts the scope from a request message: the collection, or other resource, that the request accesses.
 pub(crate) type ScopeFn<Req> = fn(&Req) -> Scope<'_>;

@@ -4,18 +4,18 @@ use std::sync::{Arc, LazyLock};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::source;
+use omma_nodes::cluster_map::{ClusterCache, Collection};
+use omma_nodes::node_client::NodePool;
 use omma_proto::v1 as pb;
 use omma_server::rpc::PeerDialer;
+use omma_validate::Limits;
 use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
 use crate::access::{AdmittedRequest, Authenticator, Caller, ClientId, RequestMemory};
-use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::AccessArgs;
-use crate::config::Limits;
 use crate::context::{Context, Coordinator};
-use crate::node_client::NodePool;
 
 pub(crate) type ValidationResult = Result<(), ApiError>;
 

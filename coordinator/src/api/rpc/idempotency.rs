@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
+use omma_nodes::cluster_map::send_to_leader;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{GetMetadataRequest, IdempotencyKey, MetadataRejection, SavedResponse};
@@ -23,7 +24,6 @@ use super::request::PublicRequest;
 use super::request_id::{fingerprint, key_for_fingerprint};
 use super::response::PublicResponse;
 use crate::access::Scope;
-use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
 /// How long to wait for a response to be saved. This is long enough for a leader election.

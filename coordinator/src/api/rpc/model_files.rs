@@ -9,14 +9,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODEL_CHUNK_BYTES;
+use omma_nodes::cluster_map::ClusterMap;
+use omma_nodes::error::NodeRequestError;
+use omma_nodes::node_client::NodeRequest;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
 use omma_proto_internal::v1::metadata_command::Command;
 
-use crate::cluster_map::ClusterMap;
 use crate::context::Context;
-use crate::error::NodeRequestError;
-use crate::node_client::NodeRequest;
 
 /// A node that takes longer to store a chunk, or to report its progress in loading a model, counts as unreachable.
 const NODE_TIMEOUT: Duration = Duration::from_secs(8);

@@ -2,6 +2,7 @@
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
+use omma_nodes::cluster_map::send_to_leader;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
@@ -9,7 +10,6 @@ use omma_proto_internal::v1::{self as node, IdempotencyKey, MetadataCommand, Met
 
 use super::model_files;
 use super::rejections::{collection_error, generic_rejection_error};
-use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
 /// The result of a command that was applied, either now or by an earlier attempt with the same request ID.

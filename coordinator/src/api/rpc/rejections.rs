@@ -4,9 +4,8 @@
 use omma_common::backup;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
+use omma_nodes::cluster_map::cache::unknown_collection;
 use omma_proto_internal::v1::MetadataRejection;
-
-use crate::cluster_map::cache::unknown_collection;
 
 /// Returns the error for a rejected command on `collection`.
 pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -> ApiError {

@@ -5,10 +5,10 @@ mod writes;
 
 use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
+use omma_validate::Limits;
 
 use super::query_summary::QuerySummary;
 use crate::access::{Change, Namespace, SMALL_REQUEST_COST};
-use crate::config::Limits;
 
 /// The request message of a public RPC. Its methods run before validation, so the request may be invalid and huge.
 pub(crate) trait PublicRequest: Send + Sync + 'static {

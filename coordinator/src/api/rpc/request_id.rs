@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{AttributeUpdate, NewImage};
 use omma_proto_internal::v1::{GroupRequestHeader, IdempotencyKey};
+use omma_validate as validate;
 use prost::{Message, Name};
 
-use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::validate;
 
 /// Digests of requests and images are truncated to this length.
 const DIGEST_BYTES: usize = 16;

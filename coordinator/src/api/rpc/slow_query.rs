@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry;
+use omma_nodes::node_latency::NodeLatency;
 use omma_proto::v1::SearchTimings;
 use omma_server::log_limit::{LogLimit, LogPermit};
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use super::request::PublicRequest;
 use crate::access::{CANCELLED, Namespace};
 use crate::context::Context;
 use crate::metrics::SLOW_QUERIES;
-use crate::node_latency::NodeLatency;
 
 /// Times a request, and logs it on drop if it is a slow query. The slowest queries never complete: they are dropped
 /// when their deadline passes or their client gives up.

@@ -9,6 +9,7 @@ use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_nodes::cluster_map::Collection;
 use omma_proto::codec::CheckedCodec;
 use prost::{Message, Name};
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
@@ -26,7 +27,6 @@ use super::request::PublicRequest;
 use super::response::PublicResponse;
 use super::unary::{self, RpcInfo};
 use crate::access::Role;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 
 /// Serves one RPC: decodes the HTTP request, runs the handler, and encodes the response.

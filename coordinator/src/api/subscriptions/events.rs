@@ -16,8 +16,10 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use omma_common::retry::Backoff;
+use omma_nodes::cluster_map::{ClusterMap, Collection};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{EventCursor, ListGroupEventsRequest, SubscriptionKey};
+use omma_validate as validate;
 use tokio::sync::watch;
 use tonic::codegen::http::HeaderMap;
 use tonic::{Request, Response, Status};
@@ -30,11 +32,10 @@ use crate::api::rpc::RpcResult;
 use crate::api::rpc::call::{Call, CollectionCall, ScopeFn};
 use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc_server};
 use crate::api::rpc::unary::{self, RpcInfo};
-use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::metrics::EVENTS_DELIVERED;
 use crate::reads::pages;
-use crate::{search, validate};
+use crate::search;
 
 /// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);

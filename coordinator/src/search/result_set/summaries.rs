@@ -9,12 +9,12 @@ use omma_common::error::ApiError;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Facet, FacetCounts, OrderBy, Total};
 use omma_proto_internal::v1::{Collapse, GroupHit, PreviousPages};
+use omma_validate::ResultSetOptions;
 use prost::Message;
 
 use super::facets::{self, MAX_FACET_BYTES};
 use crate::search::page::PlanResult;
 use crate::search::stages::has_frames;
-use crate::validate::ResultSetOptions;
 
 /// The memory for one member of a decoded list: its allocation, and its entry in the hash table of a facet.
 const BYTES_PER_LIST_MEMBER: usize = 144;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{HealthState, SyncState};
 use omma_proto_internal::v1::ReplicaState;
 
 use crate::api::cluster::status::{NodeStatuses, sync_state};
-use crate::cluster_map::ClusterMap;
 
 /// A voter is lagging if it has applied this many fewer log entries than its leader. Some lag is normal during writes.
 const MAX_LAG_ENTRIES: u64 = 1000;

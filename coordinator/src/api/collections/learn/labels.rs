@@ -12,10 +12,10 @@ use omma_learn::{MIN_CLASSES, MIN_IMAGES};
 use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto_internal::v1::GroupImage;
+use omma_validate as validate;
 
 use crate::reads::{get, list};
 use crate::router::GroupReader;
-use crate::validate;
 
 /// The maximum number of training images.
 const MAX_IMAGES: usize = 20_000;

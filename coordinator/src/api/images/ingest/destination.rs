@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use omma_common::error::{ApiError, Reason};
+use omma_nodes::cluster_map::Collection;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::RememberRequest;
 use tokio::sync::OnceCell;
@@ -16,7 +17,6 @@ use tokio::sync::OnceCell;
 use crate::access::Scope;
 use crate::api::rpc::propose::remember_request;
 use crate::api::rpc::request_id::build_idempotency_key;
-use crate::cluster_map::Collection;
 use crate::context::Context;
 
 /// The value of [`Destination::uid`] until the name has been resolved.

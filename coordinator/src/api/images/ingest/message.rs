@@ -4,13 +4,12 @@ use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ingest_batch::embedding_bytes;
 use omma_common::limits::MAX_UPSERT_IMAGES;
+use omma_nodes::cluster_map::cache::unknown_collection;
+use omma_nodes::error::item_error_reason;
 use omma_proto::v1::new_image::Data;
 use omma_proto::{RpcStatus, v1 as pb};
+use omma_validate as validate;
 use prost::Message;
-
-use crate::cluster_map::cache::unknown_collection;
-use crate::error::item_error_reason;
-use crate::validate;
 
 /// Checks the number of images. The limit is not configurable, because client libraries fill their batches up to it.
 pub(super) fn check_image_count(message: &pb::IngestImagesRequest) -> Result<(), ApiError> {

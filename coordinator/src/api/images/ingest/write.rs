@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use omma_common::error::ApiError;
 use omma_common::session::Session;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::error::with_field_path;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
 
 use super::super::upsert;
 use super::destination::Destination;
@@ -13,10 +16,7 @@ use super::message::write_cost;
 use super::order::OrderGuard;
 use crate::access::RequestTimeout;
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::Collection;
 use crate::context::{Context, suggests_stale_schema};
-use crate::error::with_field_path;
-use crate::validate;
 
 /// The prefix of the field paths in an image's error. It has no index, because client libraries hide their batches.
 const IMAGE_PATH: &str = "image";

@@ -5,12 +5,12 @@
 
 use std::collections::HashMap;
 
+use omma_nodes::error::is_transient_code;
 use omma_proto::RpcStatus;
 use omma_proto::v1::WriteResult;
 use tonic::Code;
 
 use super::{BatchOutcome, ImageWrite};
-use crate::error::is_transient_code;
 
 /// Returns the positions of the writes in each pass, in ascending order.
 pub(super) fn split_into_passes(writes: &[impl ImageWrite]) -> Vec<Vec<usize>> {

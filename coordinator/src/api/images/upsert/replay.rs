@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
 use omma_proto::v1::{self as pb, WriteResult};
 use omma_proto_internal::v1 as node;
+use omma_validate as validate;
 
 use super::repeats::split_into_passes;
 use super::{GroupBatch, ImageWrite, assign_parts, merge_batch_results, request_id_for_part, split_into_batches};
 use crate::api::rpc::request_id::WriteId;
-use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::router::moves::{ANY_EPOCH, retry_if_moved};
-use crate::validate;
 
 /// How long to wait for the shard groups. It is long enough for a leader election, but no longer, because most of these
 /// requests are not retries but simply invalid.

@@ -3,12 +3,12 @@
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_K;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
+use omma_validate::Limits;
 
 use super::{Description, PublicRequest};
 use crate::access::SMALL_REQUEST_COST;
 use crate::api::rpc::query_summary::QuerySummary;
-use crate::config::Limits;
-use crate::validate;
 
 /// Reading, merging and encoding this many images costs about as much CPU time as serving a small request.
 const IMAGES_PER_SMALL_REQUEST: usize = 128;

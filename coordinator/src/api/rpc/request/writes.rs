@@ -2,11 +2,11 @@
 
 use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
+use omma_validate as validate;
+use omma_validate::Limits;
 
 use super::{Description, PublicRequest};
 use crate::access::{Change, Namespace, SMALL_REQUEST_COST};
-use crate::config::Limits;
-use crate::validate;
 
 impl PublicRequest for pb::UpsertImagesRequest {
     fn cost(&self) -> usize {

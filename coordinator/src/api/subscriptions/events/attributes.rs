@@ -8,14 +8,14 @@ use std::collections::HashMap;
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::values;
 use omma_common::error::ApiError;
+use omma_nodes::cluster_map::Collection;
+use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1 as pb;
 use prost::Message;
 
-use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::get;
 use crate::router::GroupReader;
-use crate::scatter::read_consistency::ReadConsistency;
 
 /// The number of images to read at a time.
 const BATCH_SIZE: usize = 100;

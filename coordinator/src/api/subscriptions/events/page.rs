@@ -18,10 +18,10 @@ use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
+use omma_validate as validate;
 use prost::Message;
 
 use super::appearances::{self, MAX_APPEARANCES};
-use crate::validate;
 
 /// The maximum length of a cursor, which takes about 14 bytes per origin and 40 per appearance.
 const MAX_CURSOR_BYTES: usize = 16 << 10;

@@ -1,0 +1,14 @@
+//! Tracks where to send requests: the cluster map, the leader of each group, and the cache that keeps both up to date.
+
+pub mod cache;
+mod collection;
+pub mod leader_requests;
+pub mod leaders;
+pub mod map;
+mod recoveries;
+
+pub use cache::ClusterCache;
+pub use collection::Collection;
+pub use leader_requests::send_to_leader;
+pub use map::ClusterMap;
+pub use recoveries::Recoveries;
