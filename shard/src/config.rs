@@ -5,19 +5,20 @@ use std::time::Duration;
 
 use omma_common::cpu::core_count;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
+use omma_encoder::{Device, EncoderConfig, ModelSource};
+use omma_engine::images::{IndexingConfig, RecordCache};
+use omma_engine::memory::MemoryMonitor;
+use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
+use omma_raft::disk_space::DiskSpace;
+use omma_raft::group::RaftTimings;
+use omma_raft::group::timings::DEFAULT_ELECTION_MILLIS;
 use omma_server::admin::Probes;
 use omma_server::background::BackgroundBudget;
 use omma_server::rpc::InProcessChannel;
 use omma_server::security::PeerTlsArgs;
 use omma_server::serve::ConnectionLimits;
 
-use crate::disk_space::DiskSpace;
-use crate::group::RaftTimings;
-use crate::group::timings::DEFAULT_ELECTION_MILLIS;
-use crate::images::{IndexingConfig, RecordCache};
-use crate::memory::{MIN_MEMORY_MIB, MemoryMonitor, MemoryShares};
-use omma_encoder::{Device, EncoderConfig, ModelSource};
-use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
+use crate::memory_shares::{MIN_MEMORY_MIB, MemoryShares};
 
 /// Without `--memory-limit-mib`, each cache defaults to at most the total memory divided by this.
 const CACHE_MEMORY_DIVISOR: u64 = 32;

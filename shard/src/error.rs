@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use omma_common::error::ApiError;
 use omma_common::tls::SecurityError;
+use omma_engine::StateError;
+use omma_raft::format::DamagedData;
+use omma_raft::group::GroupError;
+use omma_raft::state_machine::StateMachineError;
+use omma_raft::store::StoreError;
 use tower::BoxError;
-
-use crate::group::GroupError;
-use crate::group::state_machine::StateError;
-use crate::store::StoreError;
 
 /// An error that prevents a node from starting, or that stops it.
 #[derive(Debug, thiserror::Error)]
@@ -76,13 +77,25 @@ pub enum NodeError {
     Failed(GroupError),
 }
 
+impl From<DamagedData> for NodeError {
+    fn from(error: DamagedData) -> Self {
+        Self::State(error.into())
+    }
+}
+
+impl From<StateMachineError> for NodeError {
+    fn from(error: StateMachineError) -> Self {
+        Self::State(error.into())
+    }
+}
+
 impl NodeError {
     /// Describes the data corruption that caused this error, or returns `None` if it has another cause.
     pub(crate) fn damage_reason(&self) -> Option<String> {
         let is_damage = matches!(
             self,
             Self::Store(StoreError::Damaged { .. })
-                | Self::State(StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }))
+                | Self::State(StateError::Damaged(_) | StateError::Store(StoreError::Damaged { .. }))
                 | Self::Group(GroupError::Damaged(_) | GroupError::Store(StoreError::Damaged { .. }))
         );
         is_damage.then(|| self.to_string())

@@ -1,8 +1,10 @@
-//! Omma's shard node: stores, replicates and searches images, and computes their embeddings.
+//! Omma's shard node. This crate assembles a node from the crates below it, and owns its gRPC handlers, its jobs and
+//! background tasks, and the sources that compute field values. It may use `omma-raft`, `omma-engine`, `omma-metadata`,
+//! the index, encoder and media crates, and the protocol and common crates.
 //!
-//! A write passes through `api` (receives the images), `features` (computes their field values), `upsert` (evaluates
-//! conditions and subscriptions), [`group`] (replicates the command), [`images`] (applies it) and `omma_index` (makes
-//! it searchable). The modules form layers without cycles, which `ARCHITECTURE.md` lists.
+//! A write passes through `api` (receives the images), `sources` (computes their field values), `upsert` (evaluates
+//! conditions and subscriptions), [`omma_raft::group`] (replicates the command), [`omma_engine::images`] (applies it)
+//! and `omma_index` (makes it searchable). The modules form layers without cycles, which `ARCHITECTURE.md` lists.
 //!
 //! # Example
 //!
@@ -16,41 +18,27 @@
 //! # }
 //! ```
 
-#![deny(unsafe_code)]
+#![forbid(unsafe_code)]
 
 mod accounts;
 mod admission;
 mod api;
 mod background;
-mod broken;
 mod cluster;
 mod config;
 mod data_folder;
-pub mod disk_space;
 mod error;
-mod features;
-mod format;
-#[cfg(any(test, fuzzing))]
-pub mod fuzzing;
-pub mod group;
-pub mod images;
 mod inference;
 mod jobs;
 mod limiters;
-mod log;
-mod memory;
-pub mod metadata;
+mod memory_shares;
 mod metrics;
 mod models;
 mod node;
 mod offload;
-#[cfg(test)]
-#[path = "../index/src/attributes/random.rs"]
-mod random_attributes;
 mod replicas;
 mod runtime;
-pub mod search;
-pub mod store;
+mod sources;
 mod upsert;
 
 use std::sync::Arc;
@@ -60,7 +48,6 @@ pub use config::{EncoderArgs, ShardArgs, ShardConfig};
 pub use error::NodeError;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-pub use memory::free_memory_bytes;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::shutdown::{self, Shutdown};
 #[cfg(test)]
@@ -112,6 +99,8 @@ async fn run_until_shutdown(
     }
 
     metrics::init();
+    omma_raft::metrics::init();
+    omma_engine::metrics::init();
     omma_encoder::init_metrics();
     let probes = config.probes.clone();
     let node = tokio::select! {

@@ -1,5 +1,5 @@
-//! Creates all semaphores, fair queues and quotas that limit concurrent work on a shard node. The encoder and OCR
-//! crates manage their own queues.
+//! Creates all semaphores, fair queues and quotas that limit concurrent work on a shard node. The Raft, encoder and
+//! OCR crates manage their own queues.
 //!
 //! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
 //! separate pool. A *client* is the unit of fair queuing: a tenant, or otherwise an API key or a network address.
@@ -65,23 +65,6 @@ impl WriteLimiters {
         Self {
             cost: ClientSemaphores::new(cost_budget),
             size_estimates: ClientSemaphores::new(1),
-        }
-    }
-}
-
-/// The limiters for the proposal queue of one Raft replica.
-pub(crate) struct ProposalLimiters {
-    /// One permit for each pending proposal.
-    pub(crate) count: Arc<Semaphore>,
-    /// One permit for each KiB of pending proposals.
-    pub(crate) size: Arc<Semaphore>,
-}
-
-impl ProposalLimiters {
-    pub(crate) fn new(max_count: usize, max_kib: usize) -> Self {
-        Self {
-            count: Arc::new(Semaphore::new(max_count)),
-            size: Arc::new(Semaphore::new(max_kib)),
         }
     }
 }

@@ -1,5 +1,8 @@
 //! The counters and histograms of a shard node. [`crate::node`] adds gauges when the metrics are scraped.
 
+use omma_common::error::Reason;
+use omma_raft::group::GroupError;
+
 omma_server::metrics! {
     REJECTED: Counters = Counters::with_label(
         "omma_shard_rejected_total",
@@ -7,33 +10,8 @@ omma_server::metrics! {
         "queue",
         &["encoder", "proposals", "reads", "responses", "unindexed", "disk", "tenant"],
     );
-    FSYNC_SECONDS: Histogram =
-        Histogram::new("omma_log_fsync_seconds", "Time to write and sync one batch of the Raft log.", DURATION_BUCKETS);
-    FSYNC_ENTRIES: Histogram =
-        Histogram::new("omma_log_fsync_entries", "Log entries, of all groups, that one fsync made durable.", COUNT_BUCKETS);
-    PROPOSAL_SECONDS: Histogram =
-        Histogram::new("omma_proposal_seconds", "Time from a proposal until the leader has applied it.", DURATION_BUCKETS);
-    PROPOSALS: Counters =
-        Counters::with_label("omma_proposals_total", "Proposals by outcome: OK, or the error reason.", "outcome", &["OK"]);
-    PROPOSALS_OK: Counter = PROPOSALS.with(&["OK"]);
-    APPLY_SECONDS: Histogram =
-        Histogram::new("omma_apply_seconds", "Time to apply one chunk of committed entries.", DURATION_BUCKETS);
-    APPLIED_ENTRIES: Counter =
-        Counter::new("omma_applied_entries_total", "Committed entries applied, including those replayed at startup.");
-    REPLAYED_IMAGES: Counter = Counter::new(
-        "omma_replayed_images_total",
-        "Images that no checkpoint covers, queued for indexing after a restart or a snapshot installation.",
-    );
     SEARCH_SECONDS: Histogram =
         Histogram::new("omma_search_seconds", "Time to run one query on one group, excluding queuing.", DURATION_BUCKETS);
-    COMPARED_VECTORS: Counter =
-        Counter::new("omma_search_compared_vectors_total", "Quantized vectors that approximate searches have scored.");
-    RESCORED_IMAGES: Counter =
-        Counter::new("omma_search_rescored_images_total", "Stored embeddings that approximate searches have read.");
-    CHECKPOINT_SECONDS: Histogram =
-        Histogram::new("omma_checkpoint_seconds", "Time to write one index checkpoint.", DURATION_BUCKETS);
-    REBUILDS: Counter = Counter::new("omma_index_rebuilds_total", "Merges and rebuilds of vector index segments.");
-    SNAPSHOTS: Counter = Counter::new("omma_snapshots_installed_total", "Snapshots received and installed.");
     REPLICAS_REBUILT: Counter =
         Counter::new("omma_replicas_rebuilt_total", "Damaged replicas that were discarded and rebuilt from others.");
     DIGESTS_COMPARED: Counters = Counters::new(
@@ -54,4 +32,11 @@ omma_server::metrics! {
     );
     RECALL_FOUND: Counter =
         Counter::new("omma_recall_found_total", "Hits of the exact searches that the original searches also found.");
+}
+
+/// Counts a failed proposal in [`REJECTED`] if the proposal queue of its group was full.
+pub(crate) fn count_rejected_proposal(error: &GroupError) {
+    if error.reason() == Reason::Overloaded {
+        REJECTED.with(&["proposals"]).inc();
+    }
 }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`model_files`] |
 //! | Search | [`plan`], [`attribute_order`] |
-//! | Cluster | [`slot`], [`generation`], [`tenant`] |
+//! | Cluster | [`slot`], [`generation`], [`tenant`], [`job_counts`] |
 //!
 //! # Example
 //!
@@ -21,6 +21,7 @@ pub mod attribute_order;
 pub mod duplicates;
 pub mod embeddings;
 pub mod generation;
+pub mod job_counts;
 pub mod model_files;
 pub mod plan;
 pub mod schema;

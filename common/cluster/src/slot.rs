@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use omma_proto_internal::v1::SlotRange;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Number of slots. It can never change: the placement of stored data depends on it.
@@ -113,6 +114,27 @@ impl std::fmt::Debug for SlotSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.ranges().fmt(f)
     }
+}
+
+/// Converts inclusive slot ranges to a set.
+pub fn slot_set(ranges: &[SlotRange]) -> SlotSet {
+    let saturate = |slot: u32| u16::try_from(slot).unwrap_or(u16::MAX);
+    let mut set = SlotSet::default();
+    for range in ranges {
+        set.insert_range(saturate(range.first)..=saturate(range.last));
+    }
+    set
+}
+
+/// Converts a set of slots to the fewest possible inclusive ranges.
+pub fn slot_ranges(set: &SlotSet) -> Vec<SlotRange> {
+    set.ranges()
+        .into_iter()
+        .map(|(first, last)| SlotRange {
+            first: first.into(),
+            last: last.into(),
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -5,17 +5,20 @@
 //! |---|---|
 //! | Connections | [`serve`], [`tls`], [`security`], [`rpc`] |
 //! | Admission | [`fair`], [`background`] |
+//! | Threads and memory | [`threads`], [`os`] |
 //! | Observability | [`admin`], [`mod@metrics`], [`telemetry`], [`log_limit`] |
 
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod admin;
 pub mod background;
 pub mod fair;
 pub mod log_limit;
 pub mod metrics;
+pub mod os;
 pub mod rpc;
 pub mod security;
 pub mod serve;
 pub mod telemetry;
+pub mod threads;
 pub mod tls;

@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| omma_fuzz::with_store(|store| omma_shard::fuzzing::snapshot(store, bytes)));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| omma_fuzz::with_store(|store| omma_engine::fuzzing::snapshot(store, bytes)));

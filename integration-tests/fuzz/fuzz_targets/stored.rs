@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| omma_shard::fuzzing::stored(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| omma_engine::fuzzing::stored(bytes));

@@ -4,7 +4,7 @@
 
 use std::sync::LazyLock;
 
-use omma_shard::store::Store;
+use omma_raft::store::Store;
 
 /// Calls `work` with a store that all runs in this process share. The store is created in `TMPDIR`, which the script
 /// that starts the fuzzer must clean up.

@@ -5,10 +5,12 @@
 #![allow(clippy::missing_errors_doc, reason = "in test code, any error fails the test")]
 
 pub mod documents;
+pub mod fuzzing;
 pub mod malformed;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 /// Returns the root directory of the repository.
 pub fn repository() -> PathBuf {
@@ -59,6 +61,34 @@ pub fn files_containing(folder: &Path, needles: &[impl AsRef<[u8]>]) -> Vec<Path
         .map(walkdir::DirEntry::into_path)
         .filter(contains_needle)
         .collect()
+}
+
+/// Waits until `holds` returns `true`.
+///
+/// # Panics
+/// Panics with the message `what` after two minutes.
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !holds() {
+        assert!(Instant::now() < deadline, "{what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Returns the highest number of LSM tree versions that any table of the store in `store_dir` retains.
+///
+/// Each retained version keeps its memtables in memory, and has a manifest file, which is what this counts.
+pub fn max_retained_versions(store_dir: &Path) -> usize {
+    let list_dir = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let is_manifest = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
+
+    // Keyspace 0 is fjall's internal list of tables. It gains versions with each new key-value table, but they hold no
+    // memtables.
+    list_dir(&store_dir.join("keyspaces"))
+        .filter(|table_dir| table_dir.file_name() != "0")
+        .map(|table_dir| list_dir(&table_dir.path()).filter(is_manifest).count())
+        .max()
+        .unwrap_or_else(|| panic!("the store in {} has no table", store_dir.display()))
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::{damage, raft_log};
 use anyhow::{Context, Result, bail, ensure};
+use omma_engine::images::offline;
 use omma_integration_tests::client::{Client, by_vector, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{digests, image_count};
@@ -15,10 +15,11 @@ use omma_integration_tests::process::Process;
 use omma_integration_tests::replicas::{find_missing, node_status};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::GetClusterStatusResponse;
-use omma_shard::images::offline;
-use omma_shard::store::{Batch, Store};
+use omma_raft::store::{Batch, Store};
 use rand::RngExt;
 use tokio::time::Instant;
+
+use crate::{damage, raft_log};
 
 const COLLECTION: &str = "faults";
 const DIMENSION: usize = 32;

@@ -4,9 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::damage;
-use crate::encoder_nodes::SIMULATED_GPU;
-use crate::waiting_readers::{spawn_reader, subscribe};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -23,11 +20,15 @@ use omma_proto::v1::{
     Consistency, CreateCollectionRequest, EraseDeletedDataRequest, Field, FindDuplicatesRequest, ListJobsRequest,
     PauseJobRequest, Query, ResumeJobRequest, SearchRequest,
 };
-use omma_shard::store::Store;
+use omma_raft::store::Store;
 use rand::rngs::StdRng;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::Request;
+
+use crate::damage;
+use crate::encoder_nodes::SIMULATED_GPU;
+use crate::waiting_readers::{spawn_reader, subscribe};
 
 const DIMENSION: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(300);

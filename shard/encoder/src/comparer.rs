@@ -199,7 +199,7 @@ impl Drop for Comparer {
 /// The main loop of a thread: runs queued requests in the thread's child process until the queue is closed.
 fn serve(queue: &FairQueue<Batch>, job_budget: Option<&BackgroundBudget>) {
     if job_budget.is_some() {
-        crate::os::lower_to_job_priority();
+        omma_server::os::lower_to_job_priority();
     }
     let mut sandbox = Sandbox::new();
     queue.serve(|flow, batch| {

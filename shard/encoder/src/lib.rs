@@ -89,7 +89,7 @@ pub use model::files::model_files;
 pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use objects::ObjectSelector;
-pub use os::{exit_process, lower_to_job_priority, return_free_memory};
+pub use os::exit_process;
 pub use pipeline::fair_queue::Flow;
 pub use pipeline::offloaded_task::{InferenceRequest, OffloadedTask};
 pub use pipeline::placement::Load;
@@ -234,7 +234,7 @@ impl Encoder {
         }
         model.check_text_files()?;
         let loaded = LoadedModel::open(model, runtime, config, [request_pipeline, job_pipeline]);
-        os::return_free_memory();
+        omma_server::os::return_free_memory();
         loaded
     }
 

@@ -24,7 +24,7 @@ use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::speed::Speed;
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEmbedder};
-use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding, os};
+use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const DEFAULT_GPU_BATCH_SIZE: usize = 32;
@@ -93,7 +93,7 @@ impl LoadedModel {
         // so that the caller's own settings stay unchanged.
         let open = || {
             if model.is_transformer() {
-                os::yield_to_short_tasks();
+                omma_server::os::yield_to_short_tasks();
             }
             Self::open_on_this_thread(model, runtime, config, pipelines)
         };
@@ -333,7 +333,7 @@ impl Drop for LoadedModelInner {
                 for thread in threads.into_iter().flatten() {
                     let _ = thread.join();
                 }
-                os::return_free_memory();
+                omma_server::os::return_free_memory();
             });
     }
 }

@@ -10,7 +10,6 @@ use omma_index::{
     IndexConfig, IndexError, IndexKind, LiveIndex, MaintenanceContext, Quantization, SearchOptions, SearchResult, dot,
 };
 
-#[path = "../../benches/vectors/mod.rs"]
 mod vectors;
 use vectors::clustered;
 

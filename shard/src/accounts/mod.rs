@@ -1,7 +1,7 @@
 //! Per-tenant accounting on this node: how much each tenant stores ([`storage`]), and how expensive its writes are
 //! ([`write_cost`]).
 //!
-//! Cluster-wide resources, such as jobs, are counted by [`crate::metadata::quotas`].
+//! Cluster-wide resources, such as jobs, are counted by [`omma_metadata::quotas`].
 //!
 //! `uid` is the unique numeric ID of a collection.
 
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 use omma_cluster::tenant;
 use omma_common::error::ApiError;
 use omma_common::ids::NodeId;
+use omma_metadata::MetadataStateMachine;
+use omma_metadata::subscriptions::has_uid;
 use omma_proto_internal::v1::{CollectionEntry, QuotaViolation};
 use parking_lot::Mutex;
 
-use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::has_uid;
 use crate::metrics::REJECTED;
 
 /// How long a node's report stays valid. Reports expire because the node may have failed.

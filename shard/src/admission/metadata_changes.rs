@@ -8,15 +8,16 @@ use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_metadata::quotas;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
 use omma_proto_internal::v1::{MetadataCommand, MetadataOutcome, Quotas};
+use omma_raft::group::Barrier;
+use omma_server::threads::blocking;
 use prost::Message;
 
 use super::Admission;
 use crate::cluster::proposals::decode_metadata_outcome;
-use crate::group::Barrier;
-use crate::metadata::quotas;
-use crate::runtime::blocking;
+use crate::metrics::count_rejected_proposal;
 
 impl Admission {
     /// Proposes a client's metadata change, unless a dry run shows that it would be rejected or would exceed a quota.
@@ -65,7 +66,8 @@ impl Admission {
 
         let proposal = replica
             .propose_with_permit(bytes.into(), Arc::new(permit), deadline)
-            .await?;
+            .await
+            .inspect_err(count_rejected_proposal)?;
         decode_metadata_outcome(proposal)
     }
 }

@@ -12,13 +12,13 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry;
+use omma_raft::group::RaftStatus;
 use omma_server::fair::Permits;
 use tracing::Instrument;
 
 use self::peer_pressure::PeerPressure;
 use crate::accounts::TenantAccounts;
 use crate::cluster::Cluster;
-use crate::group::RaftStatus;
 use crate::limiters::NodeLimiters;
 use crate::metrics::REJECTED;
 use crate::replicas::LocalReplica;

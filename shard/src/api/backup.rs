@@ -6,10 +6,10 @@ use omma_proto_internal::v1::{
     BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupRequest,
     ReadGroupBackupResponse,
 };
+use omma_raft::group::Barrier;
+use omma_server::threads::blocking;
 
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::group::Barrier;
-use crate::runtime::blocking;
 
 /// The target size of the records in one response. The last record of a page may overshoot this target, so it is far
 /// below the message size limit.

@@ -9,7 +9,7 @@ use tonic::Code;
 
 use super::duplicates::find_duplicates;
 use super::shard_api::ApiResult;
-use crate::features::on_write::RecordBuilder;
+use crate::sources::on_write::RecordBuilder;
 
 /// The maximum number of images in one duplicate search. If the search times out, all of its images fail.
 const MAX_CHUNK_IMAGES: usize = 16;

@@ -2,15 +2,15 @@
 
 use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
+use omma_engine::images::schema_of;
+use omma_metadata::feature_level;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteImagesRequest, DeleteImagesResponse, DeleteRecords};
+use omma_raft::group::GroupError;
 
 use super::shard_api::{ApiResult, ShardApi};
-use crate::group::GroupError;
-use crate::images::schema_of;
 use crate::jobs;
-use crate::metadata::feature_level;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::build_command;
 

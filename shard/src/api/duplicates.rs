@@ -16,16 +16,16 @@ use omma_proto_internal::v1::{
     ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse, LocateImageRequest,
     LocateImageResponse, MatchImagesRequest, MatchImagesResponse, UpsertRecord,
 };
+use omma_raft::group::GroupError;
+use omma_server::threads::blocking;
 
 use super::read::barrier_for_consistency;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::cluster::remote_collection::Requester;
-use crate::features::duplicates::{DedupImage, DuplicateFinder, changes, kept_copies};
-use crate::features::on_write::RecordBuilder;
-use crate::group::GroupError;
 use crate::inference::count_rejection;
 use crate::jobs;
-use crate::runtime::blocking;
+use crate::sources::duplicates::{DedupImage, DuplicateFinder, changes, kept_copies};
+use crate::sources::on_write::RecordBuilder;
 
 impl ShardApi {
     /// Finds the duplicates of each query image. A query image is either one of `request.images`, which may come from

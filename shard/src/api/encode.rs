@@ -9,8 +9,8 @@ use omma_proto_internal::v1::{
 };
 
 use super::shard_api::{ApiResult, ShardApi};
-use crate::features;
 use crate::inference::count_rejection;
+use crate::sources;
 
 impl ShardApi {
     pub(super) async fn encode_image(
@@ -45,7 +45,7 @@ impl ShardApi {
 
         // If the text names colors, return a filter for the images with these colors, so that the search can rank them
         // higher.
-        let color_condition = features::colors::color_filter(&colors);
+        let color_condition = sources::colors::color_filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let encoding = match embedding {
             Some(embedding) => Encoding::Embedding(vector::to_bytes(&embedding)),

@@ -7,12 +7,12 @@ use omma_proto_internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
     PollEventsResponse, UpsertRecords,
 };
+use omma_raft::group::Barrier;
+use omma_server::threads::blocking;
 
 use super::errors;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::group::Barrier;
 use crate::replicas::propose::build_upsert;
-use crate::runtime::blocking;
 
 impl ShardApi {
     /// Tells a shard group about a new subscription. From then on, the group accepts an upsert only if its images were

@@ -1,11 +1,11 @@
 //! Computes one shard group's share of the BM25 statistics. The coordinator adds up the shares of all groups.
 
 use omma_cluster::slot::SlotSet;
+use omma_engine::images::Expiry;
 use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics};
 
 use super::read::GroupRead;
 use super::shard_api::ApiResult;
-use crate::images::Expiry;
 
 impl GroupRead {
     /// Returns the statistics of each query, over the unexpired images in `slots` (hash partitions of the image IDs).

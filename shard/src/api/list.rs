@@ -6,20 +6,20 @@
 //! field, the number of images that have no value for it yet.
 
 use omma_cluster::schema::stored;
+use omma_cluster::slot::slot_set;
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
+use omma_engine::images::{CountOptions, Expiry, ListOptions};
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::{
     CountGroupRequest, CountGroupResponse, GetImagesRequest, GetImagesResponse, ListGroupRequest, ListGroupResponse,
 };
+use omma_server::threads::blocking;
 
 use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::images::slots::slot_set;
-use crate::images::{CountOptions, Expiry, ListOptions};
 use crate::jobs::JobPreview;
-use crate::runtime::blocking;
 
 impl ShardApi {
     pub(super) async fn get(

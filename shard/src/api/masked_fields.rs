@@ -5,10 +5,10 @@
 
 use omma_cluster::schema::Schema;
 use omma_common::error::{ApiError, Reason};
+use omma_engine::images::{ImageState, schema_of};
 use omma_proto_internal::v1::{GroupRequestHeader, StoredSchema};
 
 use super::shard_api::ApiResult;
-use crate::images::{ImageState, schema_of};
 
 /// Fails if the read has a namespace, and the replica indexes attributes of a field that `header` lacks.
 ///

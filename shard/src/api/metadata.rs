@@ -9,6 +9,8 @@ use std::collections::HashSet;
 use omma_cluster::generation::GENERATION_HEADER;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_metadata::deletion::uid_of;
+use omma_metadata::{feature_level, saved_responses};
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
@@ -18,16 +20,14 @@ use omma_proto_internal::v1::{
     JoinResponse, Metadata, MetadataCommand, MetadataRejection, ProposeMetadataRequest, ProposeMetadataResponse,
     PutNode,
 };
+use omma_raft::group::Barrier;
 use tonic::{Request, Response};
 
 use super::errors::{self, cluster_forming};
 use super::shard_api::{ApiResult, RpcResult};
 use crate::cluster::{Cluster, peers};
-use crate::features;
-use crate::group::Barrier;
-use crate::metadata::deletion::uid_of;
-use crate::metadata::{feature_level, saved_responses};
 use crate::node::Node;
+use crate::sources;
 
 #[tonic::async_trait]
 impl MetadataService for Node {
@@ -63,7 +63,7 @@ impl MetadataService for Node {
             metadata: has_changed.then(|| trim_for_coordinators(&metadata, request.backup_collection_uid)),
             // The types of computed fields, such as OCR, that users can add to a collection.
             sources: if has_changed {
-                features::user_addable_sources()
+                sources::user_addable_sources()
             } else {
                 Vec::new()
             },

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::filter::{any_of, exists};
 use omma_common::ids::FieldId;
+use omma_engine::images::{Expiry, count_images_with_field};
 use omma_proto::v1::Filter;
 
 use super::read::GroupRead;
 use super::shard_api::ApiResult;
-use crate::images::{Expiry, count_images_with_field};
 
 impl GroupRead {
     /// Counts the images that lack a value for each user-defined field, omitting zeros. A field with embeddings is only

@@ -53,9 +53,11 @@ use omma_proto_internal::v1::{
     SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse, UpsertImagesRequest,
     UpsertImagesResponse,
 };
+use omma_raft::group::RaftApi;
 use omma_server::fair::QuotaGuard;
 use omma_server::rpc::{RpcLayer, TracePolicy};
 use omma_server::serve::{Security, hold_until_sent, listen};
+use omma_server::threads::{blocking, blocking_with_permit};
 use tokio::net::TcpListener;
 use tonic::Request;
 use tonic::body::Body;
@@ -68,9 +70,7 @@ use tower::{BoxError, service_fn};
 
 use self::offload::{MAX_ENCODER_MESSAGE_BYTES, OffloadApi};
 use self::shard_api::{ApiResult, RpcResult, ShardApi};
-use crate::group::RaftApi;
 use crate::node::Node;
-use crate::runtime::{blocking, blocking_with_permit};
 
 /// The maximum number of streams per connection that the peer has reset before this node accepted them. Above this
 /// limit, h2 closes the connection, which fails all its requests.

@@ -12,11 +12,11 @@ use omma_proto_internal::v1::{
     PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, ReadModelFileRequest,
     ReadModelFileResponse, ReadWeightsRequest, ReadWeightsResponse, StoreModelFileRequest, StoreModelFileResponse,
 };
+use omma_server::threads::blocking;
 
 use super::errors;
 use super::shard_api::{ApiResult, ShardApi};
-use crate::features::projection::project;
-use crate::runtime::blocking;
+use crate::sources::projection::project;
 
 impl ShardApi {
     pub(super) async fn store_model_chunk(

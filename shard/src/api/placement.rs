@@ -12,14 +12,14 @@ use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::placement_service_server::PlacementService;
 use omma_proto_internal::v1::*;
+use omma_raft::group::Barrier;
+use omma_server::threads::blocking;
 use tonic::{Request, Response};
 
 use super::{ApiResult, RpcResult, errors};
-use crate::group::Barrier;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::replicas::propose::NO_COLLECTION;
-use crate::runtime::blocking;
 
 fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
     node.replicas.get(group).ok_or_else(|| errors::unknown_group(group))

@@ -12,22 +12,22 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::filter::begins_with;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::telemetry;
+use omma_engine::StateError;
+use omma_engine::images::ImageState;
 use omma_proto::v1::{Consistency, Filter};
 use omma_proto_internal::v1::GroupRequestHeader;
+use omma_raft::group::Barrier;
+use omma_raft::store::StoreError;
 use omma_server::fair::{Permits, QuotaGuard};
 use prost::Message;
 use tracing::Instrument;
 
+use super::masked_fields;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use super::{errors, masked_fields};
-use crate::group::Barrier;
-use crate::group::state_machine::StateError;
-use crate::images::ImageState;
 use crate::limiters::NodeLimiters;
 use crate::metrics::REJECTED;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
-use crate::store::StoreError;
 
 /// The space in a response that is left for the fields of the enclosing message.
 const ENVELOPE_BYTES: usize = 64 << 10;
@@ -161,7 +161,7 @@ impl GroupRead {
     pub(super) fn to_api_error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(
             error,
-            StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. })
+            StateError::Damaged(_) | StateError::Store(StoreError::Damaged { .. })
         );
         if is_damage && self.node.record_read_damage(self.header.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
@@ -191,7 +191,7 @@ impl ResponseBudget {
         self.remaining_bytes = self
             .remaining_bytes
             .checked_sub(bytes)
-            .ok_or_else(errors::response_too_large)?;
+            .ok_or(StateError::ResponseTooLarge)?;
         if !self.memory.try_grow(bytes) {
             REJECTED.with(&["responses"]).inc();
             return Err(ApiError::new(

@@ -11,21 +11,21 @@ use std::collections::BTreeMap;
 
 use omma_cluster::schema::image::replay_record;
 use omma_common::deadline::Deadline;
+use omma_engine::StateError;
+use omma_engine::images::ImageState;
+use omma_metadata::deletion::is_listed_as_deleted;
 use omma_proto::v1::WriteResult;
 use omma_proto_internal::v1::{
     GroupRequestHeader, ImageRejection, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest,
     UpsertImagesResponse, UpsertRecord,
 };
+use omma_raft::group::Barrier;
+use omma_server::threads::blocking;
 use tonic::Code;
 
 use super::shard_api::{ApiResult, ShardApi};
 use super::{update, write_result};
-use crate::group::Barrier;
-use crate::group::state_machine::StateError;
-use crate::images::ImageState;
-use crate::metadata::deletion::is_listed_as_deleted;
 use crate::replicas::propose::rejection_error;
-use crate::runtime::blocking;
 
 impl ShardApi {
     /// Writes the images that no earlier attempt has written, and replays the results of the others. If an earlier

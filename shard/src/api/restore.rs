@@ -9,6 +9,9 @@ use std::sync::Arc;
 use omma_common::backup::{check_not_restoring, not_restoring_error, unfinished_restore};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_engine::StateError;
+use omma_engine::images::command::MAX_RECORDS_PER_COMMAND;
+use omma_metadata::feature_level::require_upgraded;
 use omma_proto::v1::{Collection, WriteEffect};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
@@ -17,9 +20,6 @@ use omma_proto_internal::v1::{
 };
 
 use super::shard_api::{ApiResult, ShardApi};
-use crate::group::state_machine::StateError;
-use crate::images::command::MAX_RECORDS_PER_COMMAND;
-use crate::metadata::feature_level::require_upgraded;
 use crate::replicas::propose::{build_command, build_upsert};
 use crate::replicas::{LocalReplica, split};
 

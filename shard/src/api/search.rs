@@ -7,26 +7,25 @@
 use std::time::Instant;
 
 use omma_cluster::schema::Schema;
-use omma_cluster::slot::{SLOT_COUNT, SlotSet};
+use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_set};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::{telemetry, vector};
+use omma_engine::StateError;
+use omma_engine::images::Expiry;
+use omma_engine::images::recall::RecallSample;
+use omma_engine::search::{self, SearchOptions};
 use omma_proto_internal::v1::retriever::Kind;
 use omma_proto_internal::v1::{
     GroupHit, GroupHits, GroupQuery, Retriever, SearchGroupRequest, SearchGroupResponse, SlotRange,
 };
+use omma_server::threads::blocking;
 
 use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::group::state_machine::StateError;
-use crate::images::Expiry;
-use crate::images::recall::RecallSample;
-use crate::images::slots::slot_set;
 use crate::metrics::SEARCH_SECONDS;
-use crate::runtime::blocking;
-use crate::search::{self, SearchOptions};
 
 impl ShardApi {
     pub(super) async fn search(

@@ -15,11 +15,11 @@ use omma_proto_internal::v1::{
     GroupQuery, GroupRequestHeader, RequestedGroup, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
     SearchGroupsResponse, SlotRange,
 };
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::runtime::blocking;
 
 /// A group that has not passed its read barrier within this time is omitted, so that it does not delay the others.
 const BARRIER_TIMEOUT: Duration = Duration::from_millis(50);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
+use omma_engine::StateError;
+use omma_metadata::deletion::is_deleted_since;
 use omma_proto_internal::v1::GroupRequestHeader;
+use omma_raft::group::GroupError;
 use tonic::{Response, Status};
 
 use super::errors::{self, cluster_forming};
-use crate::group::GroupError;
-use crate::group::state_machine::StateError;
-use crate::metadata::deletion::is_deleted_since;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 

@@ -6,6 +6,9 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::Flow;
+use omma_engine::StateError;
+use omma_engine::images::command::MAX_RECORDS_PER_COMMAND;
+use omma_engine::images::schema_of;
 use omma_proto::v1::new_image::Data;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
@@ -16,12 +19,9 @@ use omma_proto_internal::v1::{
 use super::batch::PreparedImages;
 use super::shard_api::{ApiResult, ShardApi};
 use super::{group_commit, write_result};
-use crate::features::on_write::RecordBuilder;
-use crate::group::state_machine::StateError;
-use crate::images::command::MAX_RECORDS_PER_COMMAND;
-use crate::images::schema_of;
 use crate::jobs;
 use crate::replicas::propose::{build_upsert, rejection_error};
+use crate::sources::on_write::RecordBuilder;
 use crate::upsert::Upsert;
 
 impl ShardApi {

@@ -8,15 +8,15 @@
 use std::time::{Duration, SystemTime};
 
 use omma_common::ids::GroupId;
+use omma_metadata::deletion::{has_expired, uid_of};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
     DropCollectionRequest, GroupRequestHeader, Metadata, PurgeExpiredCollections, RemoveCollection,
 };
+use omma_raft::group::Role;
 use tonic::Status;
 
 use crate::cluster::{Cluster, peers};
-use crate::group::Role;
-use crate::metadata::deletion::{has_expired, uid_of};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_engine::images::digest_history::{compare, diverged_at};
 use omma_proto_internal::v1::GetDigestsRequest;
+use omma_raft::group::{Replica, Role};
 use parking_lot::Mutex;
 
 use crate::admission::Admission;
 use crate::cluster::Cluster;
 use crate::cluster::peers::DigestClients;
-use crate::group::{Replica, Role};
-use crate::images::digest_history::{compare, diverged_at};
 use crate::metrics::{DIGEST_MISMATCHES, DIGESTS_COMPARED};
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(3);

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use omma_cluster::schema::{self, Schema};
 use omma_common::ids::FieldId;
+use omma_engine::images::schema_of;
+use omma_metadata::MetadataStateMachine;
 
-use crate::images::schema_of;
-use crate::metadata::MetadataStateMachine;
 use crate::replicas::Replicas;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_metadata::MetadataStateMachine;
+use omma_metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 use omma_proto_internal::v1::Metadata;
 use omma_proto_internal::v1::image_command::Command;
+use omma_server::threads::blocking;
 
-use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 use crate::replicas::propose::now_micros;
 use crate::replicas::{LocalReplica, Replicas};
-use crate::runtime::blocking;
 use crate::upsert::subscriptions::SubscriptionCache;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);

@@ -12,17 +12,17 @@ use futures::{FutureExt, StreamExt};
 use omma_cluster::slot::SlotSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_engine::images::Expiry;
+use omma_metadata::{MetadataStateMachine, feature_level};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, Metadata};
+use omma_server::threads::blocking;
 use prost_types::Timestamp;
 use tokio::sync::Semaphore;
 
 use crate::admission::Admission;
-use crate::images::Expiry;
 use crate::jobs::is_being_updated;
-use crate::metadata::{MetadataStateMachine, feature_level};
 use crate::replicas::{LocalReplica, Replicas};
-use crate::runtime::blocking;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.

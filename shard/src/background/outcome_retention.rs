@@ -12,11 +12,11 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto_internal::v1::ForgetOutcomes;
 use omma_proto_internal::v1::image_command::Command;
+use omma_raft::group::Role;
+use omma_server::threads::blocking;
 
-use crate::group::Role;
 use crate::replicas::propose::NO_COLLECTION;
 use crate::replicas::{LocalReplica, Replicas};
-use crate::runtime::blocking;
 
 /// How many times outcomes are removed during one window.
 const SWEEPS_PER_WINDOW: u32 = 10;

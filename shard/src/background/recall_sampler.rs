@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use omma_engine::images::ImageState;
+use omma_engine::images::recall::RecallSample;
 use tokio::sync::Mutex;
 
-use crate::images::ImageState;
-use crate::images::recall::RecallSample;
 use crate::metrics::{RECALL_EXPECTED, RECALL_FOUND, RECALL_QUERIES};
 
 /// How long a measurement runs before it sleeps.

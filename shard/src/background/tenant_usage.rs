@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_cluster::tenant;
+use omma_engine::images::ImageState;
+use omma_metadata::deletion::stored_collections;
 use omma_proto_internal::v1::Metadata;
+use omma_server::threads::blocking;
 
 use crate::accounts::TenantAccounts;
 use crate::accounts::storage::ResourceUsage;
 use crate::cluster::Cluster;
-use crate::images::ImageState;
-use crate::metadata::deletion::stored_collections;
 use crate::replicas::LocalReplica;
-use crate::runtime::blocking;
 
 /// The minimum time between two measurements.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,15 +7,15 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_TOMBSTONE_RETENTION, MISSING_IMAGE_RETENTION};
+use omma_engine::StateError;
+use omma_metadata::MetadataStateMachine;
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::ExpireTombstones;
 use omma_proto_internal::v1::image_command::Command;
+use omma_server::threads::blocking;
 
-use crate::group::state_machine::StateError;
-use crate::metadata::MetadataStateMachine;
 use crate::replicas::propose::now_micros;
 use crate::replicas::{LocalReplica, Replicas};
-use crate::runtime::blocking;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// The time limit for one collection and shard group in each sweep (a pass over all collections). It keeps other

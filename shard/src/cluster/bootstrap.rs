@@ -17,14 +17,14 @@ use omma_common::error::{Reason, error_metadata, reason_of};
 use omma_common::ids::NodeId;
 use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
+use omma_metadata::{feature_level, planner};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
+use omma_raft::group::Role;
 use tonic::Status;
 
 use super::fence::fence_to_join;
 use super::{Cluster, peers};
-use crate::group::Role;
-use crate::metadata::{feature_level, planner};
 
 /// How often a node checks that the cluster knows its address.
 const REGISTRATION_INTERVAL: Duration = Duration::from_secs(30);

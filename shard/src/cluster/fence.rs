@@ -23,12 +23,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::NodeId;
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::{DiscoverRequest, DiscoverResponse, Fence, Metadata};
+use omma_raft::format::{message_with_checksum, read_message};
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 
 use super::{Cluster, peers};
 use crate::error::NodeError;
-use crate::format::{message_with_checksum, read_message};
-use crate::runtime::blocking;
 
 /// The file in the data folder that holds the node's [`Fence`]. It is absent in generation 0.
 const GENERATION_FILE: &str = "generation";

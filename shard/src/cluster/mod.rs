@@ -19,10 +19,15 @@ use std::sync::Arc;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_encoder::Encoder;
+use omma_engine::StateError;
+use omma_metadata::MetadataStateMachine;
+use omma_metadata::feature_level::MAX_FEATURE_LEVEL;
 use omma_proto::v1::{EncoderStatus, VectorSpace};
 use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto_internal::v1::{self as internal, DigestAtIndex, DiscoverResponse, GroupRequestHeader};
+use omma_raft::group::AddressBook;
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::transport::Channel;
@@ -30,12 +35,7 @@ use tonic::transport::Channel;
 use self::fence::FenceStore;
 use self::peers::Connections;
 use crate::config::ShardConfig;
-use crate::group::AddressBook;
-use crate::group::state_machine::StateError;
-use crate::metadata::MetadataStateMachine;
-use crate::metadata::feature_level::MAX_FEATURE_LEVEL;
 use crate::replicas::Replicas;
-use crate::runtime::blocking;
 
 /// This node's view of the cluster, and its connections to the other nodes.
 pub(crate) struct Cluster {

@@ -6,15 +6,15 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_metadata::feature_level::MAX_FEATURE_LEVEL;
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::{Metadata, Node as Peer, ObserveNodeRequest, ObserveNodeResponse, ObservedReplica};
+use omma_raft::group::{Barrier, Replica, Role};
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::blocking;
 use tokio::time::{Instant, timeout};
 
 use super::{Cluster, peers};
-use crate::group::{Barrier, Replica, Role};
-use crate::metadata::feature_level::MAX_FEATURE_LEVEL;
-use crate::runtime::blocking;
 
 /// The timeout for a leader to confirm its leadership. With a valid lease, the check is immediate.
 const LEASE_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
@@ -151,8 +151,9 @@ pub(super) async fn observe_replica(replica: &Replica) -> ObservedReplica {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto_internal::v1::Group;
+
+    use super::*;
 
     #[test]
     fn only_replicas_of_the_group_count() {

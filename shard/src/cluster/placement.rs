@@ -12,14 +12,14 @@ use std::time::{Duration, SystemTime};
 
 use futures::StreamExt;
 use omma_common::ids::{GroupId, NodeId};
+use omma_metadata::groups::target_group_count;
+use omma_metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
+use omma_raft::group::MAX_CAUGHT_UP_LAG;
 use tokio::time::Instant;
 
 use super::{Cluster, peers};
-use crate::group::MAX_CAUGHT_UP_LAG;
-use crate::metadata::groups::target_group_count;
-use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 
 /// The delay between rounds while there is nothing to do.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);

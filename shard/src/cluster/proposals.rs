@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_metadata::feature_level;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
 use omma_proto_internal::v1::{MetadataCommand, MetadataOutcome, MetadataRejection};
+use omma_raft::group::{AppliedProposal, Barrier, Role};
 use prost::Message;
 
 use super::Cluster;
-use crate::group::{AppliedProposal, Barrier, Role};
-use crate::metadata::feature_level;
+use crate::metrics::count_rejected_proposal;
 
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -50,7 +51,8 @@ impl Cluster {
             .replicas
             .metadata()
             .propose(command.encode_to_vec().into(), deadline)
-            .await?;
+            .await
+            .inspect_err(count_rejected_proposal)?;
         decode_metadata_outcome(proposal)
     }
 

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, stream};
 use omma_common::cpu::core_count;
 use omma_common::ids::{GroupId, NodeId};
+use omma_engine::StateError;
+use omma_metadata::is_placed_on;
 use omma_proto_internal::v1::{Group, Metadata, ObservedReplica};
+use omma_raft::group::Role;
 
 use super::placement::OFFLINE_TIMEOUT;
 use super::{Cluster, replica_safety};
 use crate::error::NodeError;
-use crate::group::Role;
-use crate::group::state_machine::StateError;
-use crate::metadata::is_placed_on;
 use crate::metrics::REPLICAS_REBUILT;
 
 /// The time after which failed steps are retried, even if the metadata has not changed.
@@ -76,7 +76,7 @@ pub(crate) async fn run(cluster: &Cluster) {
 /// is marked as damaged, so that [`discard_damaged_replicas`] has it rebuilt.
 async fn ensure_running(cluster: &Cluster, metadata: &Metadata, group: &Group, first_seen_at: Instant) {
     if let Err(error) = start_and_initialize(cluster, metadata, group, first_seen_at).await {
-        if let NodeError::State(damage @ StateError::Damaged { .. }) = &error {
+        if let NodeError::State(damage @ StateError::Damaged(_)) = &error {
             cluster
                 .replicas
                 .storage

@@ -25,11 +25,11 @@ use omma_proto_internal::v1::{
     ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetKeptCopiesRequest, Group, GroupHit, GroupImage,
     GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
 };
+use omma_server::threads::blocking;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::Cluster;
-use crate::runtime::blocking;
 
 /// The maximum number of images in a request that returns thumbnails. A thumbnail that was restored from a backup can
 /// be as large as 1 MB.

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_metadata::is_placed_on;
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::{GetMetadataRequest, Metadata, Node};
 use omma_server::rpc::PeerDialer;
 
 use super::observe::fetch_report;
 use super::peers;
-use crate::metadata::is_placed_on;
 
 /// Returns the groups that have a confirmed leader on another node. A leader's log contains every acknowledged write,
 /// so this node's replica of such a group can safely be discarded.
@@ -113,8 +113,9 @@ fn check_leaders(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto_internal::v1::Group;
+
+    use super::*;
 
     #[test]
     fn every_group_of_this_node_must_be_led_by_another() {

@@ -17,6 +17,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_engine::images::move_steps::{MoveAction, MoveSide, next_action};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto_internal::v1::{
@@ -29,7 +30,6 @@ use tonic::Status;
 
 use super::peers::PeerChannel;
 use super::{Cluster, peers};
-use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 
 /// The delay between rounds while no slots are moving.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);

@@ -11,6 +11,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_encoder::{Comparer, EncodedImage, Encoder, EncoderConfig, Flow, LoadedModel};
 use omma_proto_internal::v1::{EncodeImageRequest, EncodeImageResponse};
+use omma_server::threads::blocking;
 
 use self::balancer::LoadBalancer;
 use self::sampling::Samplers;
@@ -18,7 +19,6 @@ use crate::cluster::Cluster;
 use crate::metrics::REJECTED;
 use crate::models::Models;
 use crate::offload::link::EncoderNodes;
-use crate::runtime::blocking;
 
 /// The components that decode, embed and compare images.
 pub(crate) struct Inference {

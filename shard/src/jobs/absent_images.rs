@@ -5,14 +5,14 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_engine::StateError;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{ExpireTombstones, Tombstone, UpsertRecord};
+use omma_server::threads::blocking;
 
 use super::filter_job::FilterJob;
 use super::{JobStep, PROPOSAL_TIMEOUT};
-use crate::group::state_machine::StateError;
 use crate::replicas::propose::build_upsert;
-use crate::runtime::blocking;
 
 impl JobStep<'_> {
     /// Applies `job` to the absent images that match its filter. The job must be done with all stored images, because

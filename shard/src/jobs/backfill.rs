@@ -27,18 +27,18 @@ use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
 use omma_encoder::Flow;
+use omma_engine::StateError;
+use omma_engine::images::{BackfillScan, DocId, Document, ScanResult, schema_of};
 use omma_proto_internal::v1::{ComputedValue, GroupRequestHeader};
+use omma_server::threads::blocking;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use super::{JobStep, TARGET_STEP_DURATION};
-use crate::features::deriver::ImageContext;
-use crate::features::find_deriver;
-use crate::group::state_machine::StateError;
-use crate::images::{BackfillScan, DocId, Document, ScanResult, schema_of};
 use crate::node::Node;
-use crate::runtime::blocking;
+use crate::sources::deriver::ImageContext;
+use crate::sources::find_deriver;
 
 /// The maximum number of images in one step.
 const MAX_IMAGES_PER_STEP: usize = 4096;

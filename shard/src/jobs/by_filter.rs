@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_engine::images::DocId;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{JobEntry, StoredRecord};
+use omma_server::threads::blocking;
 
 use super::filter_job::FilterJob;
 use super::{JobStep, TARGET_STEP_DURATION};
-use crate::images::DocId;
-use crate::runtime::blocking;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the request to all shard groups in [`FilterJob::protect_last_copies`].

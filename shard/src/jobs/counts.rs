@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use omma_cluster::job_counts;
 use omma_cluster::schema::image::timestamp_to_micros;
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::{JobCount, JobEntry, JobWrite, Metadata};
 
 use super::{progress, report};
-use crate::images::job_counts;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 

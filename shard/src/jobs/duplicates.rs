@@ -17,17 +17,17 @@ use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNA
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
+use omma_engine::images::command::MAX_RECORDS_PER_COMMAND;
+use omma_engine::images::{BackfillScan, DocId, Document, ScanResult};
 use omma_proto::v1::{JobState, SkipReason};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{ComputedValue, JobEntry, Matches};
+use omma_server::threads::blocking;
 
 use super::stall::{Severity, StepError};
 use super::{JobStep, TARGET_STEP_DURATION, progress, report};
 use crate::cluster::remote_collection::Requester;
-use crate::features::duplicates::{DedupImage, DuplicateFinder, Regrouping};
-use crate::images::command::MAX_RECORDS_PER_COMMAND;
-use crate::images::{BackfillScan, DocId, Document, ScanResult};
-use crate::runtime::blocking;
+use crate::sources::duplicates::{DedupImage, DuplicateFinder, Regrouping};
 
 const MIN_IMAGES_PER_STEP: usize = 16;
 const MAX_IMAGES_PER_STEP: usize = 2048;

@@ -14,20 +14,20 @@ use omma_cluster::schema::{stored, values};
 use omma_cluster::slot::slot_of;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_engine::StateError;
+use omma_engine::images::{last_job_id, schema_of};
 use omma_index::attributes::matches;
+use omma_metadata::feature_level::is_upgraded;
+use omma_metadata::jobs::{has_ended, has_filter, is_runnable};
 use omma_proto_internal::v1::{
     DeleteRecords, DuplicateChange, GetMetadataRequest, GroupRequestHeader, JobEntry, Metadata, UpsertMode,
     UpsertRecord,
 };
+use omma_raft::group::Barrier;
 
 use super::filter_job::FilterJob;
 use super::progress;
 use crate::cluster::peers;
-use crate::group::Barrier;
-use crate::group::state_machine::StateError;
-use crate::images::{last_job_id, schema_of};
-use crate::metadata::feature_level::is_upgraded;
-use crate::metadata::jobs::{has_ended, has_filter, is_runnable};
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 

@@ -47,15 +47,16 @@ use self::duplicates::Grouping;
 pub(crate) use self::later_writes::{announce, order_deletion, order_duplicate_changes, order_write};
 use self::permits::StepPermits;
 pub(crate) use self::preview::{JobPreview, is_being_updated};
+use omma_cluster::slot::slot_set;
+use omma_metadata::feature_level::is_upgraded;
+use omma_metadata::jobs::{GROUPING_STAGE, finds_duplicates};
+use omma_raft::group::{Barrier, Role};
+use omma_server::threads::blocking;
+
 use self::report::Reporter;
 use self::stall::{StallTracker, StepError};
-use crate::group::{Barrier, Role};
-use crate::images::slots::slot_set;
-use crate::metadata::feature_level::is_upgraded;
-use crate::metadata::jobs::{GROUPING_STAGE, finds_duplicates};
 use crate::node::Node;
 use crate::replicas::LocalReplica;
-use crate::runtime::blocking;
 
 /// How long a step should take. Progress reports, pauses and cancellations take effect only between steps.
 const TARGET_STEP_DURATION: Duration = Duration::from_secs(2);

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use omma_common::ids::GroupId;
+use omma_metadata::jobs::GROUPING_STAGE;
 use omma_proto_internal::v1::JobEntry;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_server::fair::Permits;
@@ -14,7 +15,6 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::limiters::JobLimiters;
-use crate::metadata::jobs::GROUPING_STAGE;
 
 /// The permits for the job steps on one node.
 pub(super) struct StepPermits {

@@ -11,14 +11,14 @@ use omma_cluster::schema::values;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
+use omma_engine::StateError;
+use omma_engine::images::{ImageState, ReadSnapshot, last_job_id, schema_of};
 use omma_index::attributes::matches;
+use omma_metadata::jobs::{has_ended, has_filter};
 use omma_proto_internal::v1::{GroupImage, JobEntry, Metadata, StoredRecord};
 
 use super::filter_job::FilterJob;
 use super::later_writes::unfinished_jobs;
-use crate::group::state_machine::StateError;
-use crate::images::{ImageState, ReadSnapshot, last_job_id, schema_of};
-use crate::metadata::jobs::{has_ended, has_filter};
 use crate::node::Node;
 
 /// The unfinished jobs of one collection, oldest first.

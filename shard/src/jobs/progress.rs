@@ -7,12 +7,11 @@
 use std::time::Duration;
 
 use omma_common::ids::GroupId;
+use omma_engine::images::DocId;
+use omma_metadata::feature_level::is_upgraded;
+use omma_metadata::jobs::{GROUPING_STAGE, has_filter, is_runnable};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{JobEntry, JobProgress, Metadata, SlotRange};
-
-use crate::images::DocId;
-use crate::metadata::feature_level::is_upgraded;
-use crate::metadata::jobs::{GROUPING_STAGE, has_filter, is_runnable};
 
 /// The interval between the reports of a stalled job, in seconds.
 const STALL_REPORT_SECONDS: f64 = 15.0;

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use omma_cluster::job_counts;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::retry::Backoff;
@@ -14,7 +15,6 @@ use omma_proto_internal::v1::{
 
 use super::{PROPOSAL_TIMEOUT, progress};
 use crate::cluster::peers;
-use crate::images::job_counts;
 use crate::node::Node;
 
 /// The minimum interval between reports that change only counters. Each report makes every node store the whole

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use omma_encoder::ModelSource;
 use omma_proto::v1::ModelFile;
+use omma_server::threads::blocking;
 use tower::BoxError;
 
 use super::{ModelFiles, Models};
-use crate::runtime::blocking;
 
 impl Models {
     /// Returns the files of the default model, or an empty list if it is built in or cannot be read.

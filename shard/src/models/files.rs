@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 pub(super) use self::registered::RegisteredFiles;
-use crate::disk_space::DiskSpace;
+use omma_raft::disk_space::DiskSpace;
 
 /// How long an unregistered file is kept after its last use.
 const UNUSED_TTL: Duration = Duration::from_secs(3600);

@@ -14,19 +14,19 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_encoder::{Encoder, LoadedModel, ModelSource};
+use omma_engine::memory::{Headroom, MemoryMonitor};
 pub(super) use omma_ocr::OcrEngine;
 use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest, VectorSpace};
 use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto_internal::v1::{Metadata, ReadModelFileRequest};
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::files::ModelFiles;
-use crate::memory::{Headroom, MemoryMonitor};
-use crate::runtime::blocking;
 
 /// The timeout for checking whether a peer has a file.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -30,15 +30,14 @@ use omma_common::ids::check_collection_name;
 use omma_common::models::strip_uncropped_suffix;
 use omma_encoder::{Calibration, LoadedModel, ScoreScale};
 use omma_media::prepare::CropMode;
+use omma_metadata::fields;
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use omma_proto_internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_server::metrics::Scrape;
+use omma_server::threads::blocking;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use weights::WeightsCache;
-
-use crate::metadata::fields;
-use crate::runtime::blocking;
 
 /// How often failed loads and unused files are checked.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);

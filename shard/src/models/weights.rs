@@ -10,12 +10,12 @@ use std::time::Duration;
 use omma_cluster::model_files::{self, Digest};
 use omma_common::error::ApiError;
 use omma_common::vector;
+use omma_metadata::fields::all_weights;
 use omma_proto::v1::{ModelFile, Weights};
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 
 use super::{Loader, ModelFiles};
-use crate::metadata::fields::all_weights;
-use crate::runtime::blocking;
 
 /// How often missing weights are requested from other nodes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);

@@ -9,20 +9,20 @@ mod steps;
 
 use std::time::Duration;
 
+use omma_engine::StateError;
+use omma_metadata::feature_level::is_upgraded;
 use omma_proto_internal::v1::CompletedErasure;
+use omma_raft::format::{message_with_checksum, read_message};
+use omma_raft::store::{Store, Table};
 use omma_server::metrics::Scrape;
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::schedule::{Reason, Schedule};
 use self::steps::Erasure;
 use crate::cluster::Cluster;
-use crate::format::{message_with_checksum, read_message};
-use crate::group::state_machine::StateError;
-use crate::metadata::feature_level::is_upgraded;
 use crate::replicas::propose::now_micros;
-use crate::runtime::blocking;
-use crate::store::{Store, Table};
 
 const TABLE: &str = "erasure";
 const COMPLETED_KEY: &[u8] = b"completed";

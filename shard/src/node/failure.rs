@@ -7,14 +7,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_engine::StateError;
+use omma_raft::group::{Damage, GroupError, Replica};
+use omma_raft::store::{Store, StoreError};
+use omma_server::threads::blocking;
 
 use super::{Node, rejoin};
 use crate::error::NodeError;
-use crate::group::state_machine::StateError;
-use crate::group::{Damage, GroupError, Replica};
 use crate::replicas::Storage;
-use crate::runtime::blocking;
-use crate::store::{Store, StoreError};
 
 /// How often the node checks its stores and replicas for failures.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ impl Node {
     /// This covers only damage to one replica. The key-value store that all replicas share records its own damage.
     pub(crate) fn record_read_damage(&self, group: GroupId, error: &StateError) -> bool {
         let has_other_replicas = !self.is_only_copy(group);
-        if has_other_replicas && matches!(error, StateError::Damaged { .. }) {
+        if has_other_replicas && matches!(error, StateError::Damaged(_)) {
             self.replicas
                 .storage
                 .raft_groups

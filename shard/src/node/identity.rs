@@ -10,11 +10,11 @@ use std::path::Path;
 use omma_common::ids::NodeId;
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::Metadata;
+use omma_raft::format::damaged;
 use serde::{Deserialize, Serialize};
 
 use crate::data_folder;
 use crate::error::NodeError;
-use crate::format::damaged;
 
 /// The format version of the entire data folder.
 const FORMAT_VERSION: u32 = 8;

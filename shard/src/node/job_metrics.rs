@@ -1,11 +1,10 @@
 //! Exports the state and progress of the cluster's jobs as metrics.
 
+use omma_metadata::jobs::is_runnable;
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{JobEntry, JobProgress};
 use omma_server::metrics::Scrape;
-
-use crate::metadata::jobs::is_runnable;
 
 const KINDS: [&str; 4] = ["backfill", "delete_matching", "find_duplicates", "update_matching"];
 /// The states of jobs that have not ended.

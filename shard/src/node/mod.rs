@@ -16,7 +16,9 @@ mod tenant_metrics;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_raft::group::AddressBook;
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::{blocking, blocking_with_permit};
 use parking_lot::Mutex;
 
 use self::erasure::Eraser;
@@ -30,12 +32,10 @@ use crate::cluster::fence::FenceStore;
 use crate::cluster::peers::Connections;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
-use crate::group::AddressBook;
 use crate::inference::{Inference, start_encoder};
 use crate::models::{Loader, ModelFiles, Models};
 use crate::offload::worker::EncoderWorker;
 use crate::replicas::Replicas;
-use crate::runtime::{blocking, blocking_with_permit};
 use crate::upsert::Upserter;
 use crate::{background, cluster};
 

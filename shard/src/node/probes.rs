@@ -6,15 +6,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use omma_common::ids::NodeId;
+use omma_engine::images::ImageState;
 use omma_proto_internal::v1::Metadata;
+use omma_raft::disk_space::DiskSpace;
+use omma_raft::group::Replica;
 use omma_server::admin::HealthSource;
 use omma_server::metrics::Scrape;
 
 use super::{Node, collection_metrics, job_metrics, tenant_metrics};
-use crate::disk_space::DiskSpace;
-use crate::group::Replica;
-use crate::images::ImageState;
-use crate::metrics::{APPLIED_ENTRIES, REPLAYED_IMAGES};
 use crate::replicas::LocalReplica;
 
 impl HealthSource for Node {
@@ -32,8 +31,8 @@ impl HealthSource for Node {
             .count();
 
         (open_count < assigned_groups.len()).then(|| {
-            let images = REPLAYED_IMAGES.get();
-            let entries = APPLIED_ENTRIES.get();
+            let images = omma_engine::metrics::replayed_image_count();
+            let entries = omma_raft::metrics::applied_entry_count();
             format!(
                 "{open_count} of {} replicas open; read {images} images and {entries} log entries",
                 assigned_groups.len()
@@ -146,7 +145,7 @@ impl HealthSource for Node {
             &[],
             encoder_nodes,
         );
-        self.config.disk_space.scrape(out);
+        scrape_disk(out, &self.config.disk_space);
         self.config.images.memory.scrape(out);
 
         let is_member = self
@@ -190,7 +189,9 @@ fn replacement_progress(metadata: &Metadata, node_id: NodeId) -> Option<String> 
 }
 
 /// The health of a node that waits for disk space before it opens its stores.
-impl HealthSource for DiskSpace {
+pub(super) struct WaitingForDisk(pub(super) DiskSpace);
+
+impl HealthSource for WaitingForDisk {
     fn startup_step(&self) -> Option<String> {
         Some("waiting for room on the disk".to_owned())
     }
@@ -200,17 +201,21 @@ impl HealthSource for DiskSpace {
     }
 
     fn scrape(&self, out: &mut Scrape) {
-        if let Some(free) = self.free_bytes() {
-            out.gauge(
-                "omma_disk_free_bytes",
-                "Free space on the data folder's disk.",
-                &[],
-                free as f64,
-            );
-        }
-        let help = "Free space below which new images are rejected.";
-        out.gauge("omma_disk_reserved_bytes", help, &[], self.reserve_bytes as f64);
+        scrape_disk(out, &self.0);
     }
+}
+
+fn scrape_disk(out: &mut Scrape, disk_space: &DiskSpace) {
+    if let Some(free) = disk_space.free_bytes() {
+        out.gauge(
+            "omma_disk_free_bytes",
+            "Free space on the data folder's disk.",
+            &[],
+            free as f64,
+        );
+    }
+    let help = "Free space below which new images are rejected.";
+    out.gauge("omma_disk_reserved_bytes", help, &[], disk_space.reserve_bytes as f64);
 }
 
 fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::blocking;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use super::identity::{NodeIdentity, io_error};
 use crate::cluster::replica_safety;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
-use crate::runtime::blocking;
 
 const DAMAGE_MARKER: &str = "damaged.json";
 /// The entries of the data folder to quarantine. `node.json`, which holds the node ID, is moved last, so that after a

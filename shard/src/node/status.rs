@@ -4,13 +4,13 @@
 
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::ids::METADATA_GROUP;
+use omma_engine::images::StateStats;
 use omma_proto::v1::{NodeStatus, ReplicaStatus};
 use omma_proto_internal::v1::{GetNodeStatusResponse, LeaderHint, ReplicaCollectionStats, ReplicaState};
+use omma_raft::group::{RaftStatus, Replica};
 
 use super::Node;
 use crate::cluster::metadata_digest;
-use crate::group::{RaftStatus, Replica};
-use crate::images::StateStats;
 
 /// The node ID that is reported for a group whose leader is unknown.
 const UNKNOWN_LEADER: u64 = 0;

@@ -5,21 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
+use omma_engine::images::CheckpointPreloader;
+use omma_metadata::MetadataStateMachine;
+use omma_raft::group::{AddressBook, RaftHost, Replica};
+use omma_raft::store::Store;
 use omma_server::admin::HealthSource;
 use omma_server::rpc::PeerDialer;
+use omma_server::threads::blocking;
 
 use super::identity::{NodeIdentity, StoredId, check_log_exists};
+use super::probes::WaitingForDisk;
 use super::{failure, rejoin};
 use crate::cluster::reconcile::max_concurrent_starts;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
-use crate::group::{AddressBook, RaftHost, Replica};
-use crate::images::CheckpointPreloader;
-use crate::metadata::MetadataStateMachine;
 use crate::replicas::Storage;
 use crate::replicas::inventory::Inventory;
-use crate::runtime::blocking;
-use crate::store::Store;
 
 /// How often the free disk space is checked while the node waits for it.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -43,7 +44,7 @@ pub(super) async fn open(
 ) -> Result<(NodeIdentity, Stores, Replica, CheckpointPreloader), NodeError> {
     // On a full disk, the stores cannot be opened.
     while let Err(error) = config.disk_space.check_room_for_log() {
-        let health: Arc<dyn HealthSource> = Arc::new(config.disk_space.clone());
+        let health: Arc<dyn HealthSource> = Arc::new(WaitingForDisk(config.disk_space.clone()));
         config.probes.set_health_source(&health);
         tracing::error!(%error, "the node starts when there is room on the disk");
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;

@@ -1,12 +1,12 @@
 //! Exports the resource usage of each tenant as metrics.
 
+use omma_engine::images::ImageState;
+use omma_metadata::quotas::{self, RESOURCES};
 use omma_server::metrics::Scrape;
 
 use crate::accounts::TenantAccounts;
 use crate::background::tenant_usage::bytes_by_tenant;
 use crate::cluster::Cluster;
-use crate::images::ImageState;
-use crate::metadata::quotas::{self, RESOURCES};
 
 pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &TenantAccounts) {
     let metadata = cluster.metadata.current();

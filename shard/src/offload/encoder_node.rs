@@ -10,22 +10,22 @@ use futures::future::LocalBoxFuture;
 use omma_common::deadline::Deadline;
 use omma_common::shutdown::Shutdown;
 use omma_encoder::{Device, Encoder, EncoderConfig, Precision};
+use omma_engine::memory::MemoryMonitor;
 use omma_proto_internal::v1::offload_service_client::OffloadServiceClient;
 use omma_proto_internal::v1::{GetEncoderConfigRequest, GetEncoderConfigResponse, Metadata};
+use omma_raft::disk_space::DiskSpace;
 use omma_server::admin::{HealthSource, Probes};
 use omma_server::metrics::Scrape;
 use omma_server::rpc::PeerDialer;
 use omma_server::security::{PeerTlsArgs, peer_dialer};
+use omma_server::threads::blocking;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 
 use super::worker::EncoderWorker;
-use crate::disk_space::DiskSpace;
 use crate::error::NodeError;
-use crate::memory::MemoryMonitor;
 use crate::models::{Loader, ModelFiles, Models};
-use crate::runtime::blocking;
 
 /// How often the node fetches the cluster's list of nodes and models.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

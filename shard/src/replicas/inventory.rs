@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use omma_common::ids::GroupId;
+use omma_engine::StateError;
+use omma_raft::format::{damaged, read_payload, with_checksum};
+use omma_raft::store::{Store, Table};
 use parking_lot::Mutex;
-
-use crate::format::{damaged, read_payload, with_checksum};
-use crate::group::state_machine::StateError;
-use crate::store::{Store, Table};
 
 /// The name of the key-value table that lists the groups held by this node.
 const TABLE: &str = "held";

@@ -14,18 +14,18 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_engine::images::{CheckpointPreloader, ImageState, IndexingConfig};
 use omma_proto_internal::v1::ForceQuorumRequest;
+use omma_raft::group::{GroupError, RaftHost, Replica, Role};
+use omma_raft::store::Store;
+use omma_server::threads::blocking;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use self::inventory::{DiskState, Inventory};
 use crate::accounts::{TenantAccounts, write_cost};
 use crate::error::NodeError;
-use crate::group::{GroupError, RaftHost, Replica, Role};
-use crate::images::{CheckpointPreloader, ImageState, IndexingConfig};
 use crate::limiters::WriteLimiters;
-use crate::runtime::blocking;
-use crate::store::Store;
 
 /// How long to wait for running searches to release a stopped replica. After that, the caller retries later.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,17 +12,18 @@ use omma_cluster::schema::built_in::DUPLICATES;
 use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_engine::StateError;
+use omma_engine::images::command;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
     GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, KeptEntries, UpsertRecord, UpsertRecords,
 };
+use omma_server::threads::blocking;
 use prost::Message;
 
 use super::LocalReplica;
 use crate::accounts::write_cost;
-use crate::group::state_machine::StateError;
-use crate::images::command;
-use crate::runtime::blocking;
+use crate::metrics::count_rejected_proposal;
 
 /// The collection UID of a command that applies to the whole shard group.
 pub(crate) const NO_COLLECTION: u64 = 0;
@@ -226,7 +227,8 @@ impl LocalReplica {
         let proposal = self
             .raft
             .propose_with_permit(bytes.into(), Arc::new(permit), deadline)
-            .await?;
+            .await
+            .inspect_err(count_rejected_proposal)?;
         let outcome = command::decode_outcome(&proposal.outcome);
         match outcome.rejection() {
             ImageRejection::Unspecified => Ok(Some((outcome, proposal.index))),

@@ -8,14 +8,14 @@
 use omma_cluster::schema::stored;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_engine::StateError;
+use omma_engine::images::schema_of;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
+use omma_server::threads::blocking;
 
 use super::LocalReplica;
 use super::propose::now_micros;
-use crate::group::state_machine::StateError;
-use crate::images::schema_of;
-use crate::runtime::blocking;
 
 /// The approximate limit on the total cost of the old and new attributes of the images in one command.
 const MAX_BYTES_PER_COMMAND: usize = 2 << 20;

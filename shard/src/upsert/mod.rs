@@ -18,19 +18,19 @@ use omma_cluster::schema::update::apply_update;
 use omma_cluster::schema::{Schema, stored, values};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_engine::StateError;
+use omma_engine::images::{Document, Expiry, ImageState};
 use omma_index::attributes::matches;
+use omma_metadata::MetadataStateMachine;
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, StoredSchema, UpsertRecords};
+use omma_server::threads::blocking_with_permit;
 
 use self::subscriptions::{SubscriptionCache, Subscriptions};
 use crate::admission::Admission;
-use crate::group::state_machine::StateError;
-use crate::images::{Document, Expiry, ImageState};
-use crate::metadata::MetadataStateMachine;
 use crate::replicas::propose::build_command;
 use crate::replicas::{LocalReplica, split};
-use crate::runtime::blocking_with_permit;
 
 /// The time limit for evaluating the records of one command. Other writes to the collection may be waiting.
 const MAX_EVALUATION_TIME: Duration = Duration::from_secs(5);

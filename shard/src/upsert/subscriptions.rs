@@ -16,16 +16,16 @@ use omma_common::error::ApiError;
 use omma_common::filter;
 use omma_common::ids::GroupId;
 use omma_common::vector::from_bytes;
+use omma_engine::images::best_embedding_score;
 use omma_index::attributes::matches;
+use omma_metadata::MetadataStateMachine;
+use omma_metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::{FrameRange, Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
 use super::frames::{count_objects, frame_range};
-use crate::images::best_embedding_score;
-use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 
 /// The subscriptions of a collection.
 #[derive(Default)]

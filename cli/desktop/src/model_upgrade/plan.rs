@@ -27,7 +27,7 @@ impl UpgradeArgs {
         if self.builtin_only || encoder.model.is_some() {
             return None;
         }
-        if let Err(reason) = check_memory(omma_shard::free_memory_bytes(), node_count) {
+        if let Err(reason) = check_memory(omma_engine::memory::free_memory_bytes(), node_count) {
             report_fallback(reason);
             return None;
         }

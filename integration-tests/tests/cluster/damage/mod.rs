@@ -1,9 +1,9 @@
 //! Corrupts stored data in a way that the store's checksums cannot detect.
 
 use anyhow::{Context, Result, ensure};
+use omma_engine::images::offline;
 use omma_proto_internal::v1::StoredCollection;
-use omma_shard::images::offline;
-use omma_shard::store::{Batch, Store};
+use omma_raft::store::{Batch, Store};
 use prost::Message;
 
 /// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must be

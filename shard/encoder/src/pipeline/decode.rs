@@ -38,7 +38,7 @@ impl PipelineState {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
         if self.workload == Workload::Jobs {
-            crate::os::lower_to_job_priority();
+            omma_server::os::lower_to_job_priority();
         }
 
         let mut decoder = Decoder::new(self.config.decode_timeout);

@@ -235,7 +235,7 @@ impl ModelQueue {
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.is_for_jobs();
         if is_for_jobs {
-            crate::os::lower_to_job_priority();
+            omma_server::os::lower_to_job_priority();
         }
         let batch_wait = if self.setup.runs_on_cpu {
             Duration::ZERO

@@ -79,3 +79,6 @@ pub fn reduced_jpeg(bytes: &[u8]) {
         );
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -16,15 +16,15 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use omma_common::ids::FieldId;
 use omma_common::retry::Backoff;
+use omma_engine::images::QuerySamples;
 use omma_index::QuerySample;
 use omma_proto_internal::v1::Metadata;
+use omma_server::threads::blocking;
 
 use self::prompts::PromptEmbeddings;
 use self::source::SampleSource;
 use crate::config::ShardConfig;
-use crate::images::QuerySamples;
 use crate::models::Models;
-use crate::runtime::blocking;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(2);

@@ -18,10 +18,10 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 use omma_encoder::LoadedModel;
+use omma_raft::disk_space::DiskSpace;
+use omma_server::threads::blocking;
 
 use super::LoadError;
-use crate::disk_space::DiskSpace;
-use crate::runtime::blocking;
 
 /// Typical search queries, one per line. An index holds out every third query to measure its recall, and trains on the
 /// rest. The lines are shuffled, so that this split by position is a random split.

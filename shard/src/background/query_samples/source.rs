@@ -7,10 +7,9 @@ use std::fmt;
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::FieldId;
 use omma_common::models::strip_uncropped_suffix;
+use omma_metadata::deletion::stored_collections;
 use omma_proto::v1::Weights;
 use omma_proto_internal::v1::Metadata;
-
-use crate::metadata::deletion::stored_collections;
 
 /// Identifies a query sample. Equal sources yield equal samples.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -3,13 +3,13 @@
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_metadata::is_placed_on;
 use omma_proto_internal::v1::{InspectNodeRequest, InspectNodeResponse, InspectedReplica, Metadata};
+use omma_raft::group::Replica;
+use omma_server::threads::blocking;
 
 use crate::cluster::Cluster;
 use crate::cluster::observe::observe_replica;
-use crate::group::Replica;
-use crate::metadata::is_placed_on;
-use crate::runtime::blocking;
 
 /// Reports this node's metadata, and all replicas on its disk.
 ///

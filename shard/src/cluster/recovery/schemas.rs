@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use omma_cluster::schema::built_in::LAST_RESERVED_ID;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::source;
+use omma_engine::images::schema_of;
 use omma_proto::v1::{Collection, Field, FieldKind, FieldState, VectorSpace};
 use omma_proto_internal::v1::{CollectionEntry, GroupContent, Metadata, StoredCollection, StoredField, StoredSchema};
-
-use crate::images::schema_of;
 
 /// How the shard groups differ from the metadata.
 #[derive(Debug, Default)]

@@ -6,11 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use omma_cluster::slot::{SLOT_COUNT, SlotSet};
+use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_ranges, slot_set};
 use omma_common::ids::GroupId;
 use omma_proto_internal::v1::{GroupContent, Metadata, ResetSlots, SlotMove, SlotRange, SlotState, StoredSlots};
-
-use crate::images::slots::{slot_ranges, slot_set};
 
 /// The commands that give every slot exactly one owner.
 #[derive(Debug, Default)]

@@ -8,6 +8,7 @@ use omma_cluster::generation::{append_generation, descends_from};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_metadata::recovery::must_pause;
 use omma_proto::v1::{RecoverClusterRequest, RecoverClusterResponse, RecoveryAction};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
@@ -19,7 +20,6 @@ use tonic::Status;
 use super::survey::Survey;
 use super::{Client, check_lost_groups, connect, inspect_peer, node_error, schemas, slots};
 use crate::cluster::{Cluster, peers};
-use crate::metadata::recovery::must_pause;
 
 /// How often the survivors are polled while their groups elect leaders.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);

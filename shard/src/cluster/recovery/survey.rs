@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use omma_cluster::generation::{append_generation, descends_from, generation_of};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_metadata::recovery::INDEX_GAP;
 use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
 use omma_proto_internal::v1::{
     ForceQuorumRequest, Group, InspectNodeResponse, InspectedReplica, Metadata, Node, NodeSet, RaftLogId,
@@ -11,7 +12,6 @@ use omma_proto_internal::v1::{
 };
 
 use crate::cluster::fence::are_on_same_branch;
-use crate::metadata::recovery::INDEX_GAP;
 
 /// What survives of a cluster.
 pub(super) struct Survey {

@@ -7,17 +7,17 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_engine::images::{CompactionPermit, PreparedErasure};
 use omma_proto_internal::v1::{GetReadIndexRequest, SlotMove};
+use omma_raft::group::error::group_name;
+use omma_raft::group::{Barrier, GroupError, Replica};
+use omma_raft::store::JOURNAL_BYTES;
+use omma_server::threads::{blocking, detached};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, peers};
-use crate::group::error::group_name;
-use crate::group::{Barrier, GroupError, Replica};
-use crate::images::{CompactionPermit, PreparedErasure};
 use crate::node::rejoin;
-use crate::runtime::{blocking, detached};
-use crate::store::JOURNAL_BYTES;
 
 /// How long a step waits for the rest of the cluster, or for a backup.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3600);

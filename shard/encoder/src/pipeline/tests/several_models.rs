@@ -112,7 +112,10 @@ async fn only_jobs_run_at_a_lower_priority_and_sessions_are_dropped_with_their_m
     let default_niceness = rustix::process::getpriority_process(None).unwrap();
     for (workload, niceness) in [
         (Workload::Requests, default_niceness),
-        (Workload::Jobs, (default_niceness + crate::os::JOB_NICENESS).min(19)),
+        (
+            Workload::Jobs,
+            (default_niceness + omma_server::os::JOB_NICENESS).min(19),
+        ),
     ] {
         let pipeline = Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();

@@ -1,0 +1,8 @@
+//! The entry points of this crate's fuzz targets in `integration-tests/fuzz`. They use private items, so they are
+//! compiled only for fuzzing and tests. None of them may panic or hang on any input.
+
+pub use crate::group::fuzzing::raft;
+pub use crate::log::fuzzing::segments;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,430 @@
+//! The client side of `RaftService`: implements openraft's network traits with gRPC.
+//!
+//! Log entries are pipelined over a long-lived stream, and snapshots are streamed in chunks. There are two connections
+//! to each peer. These streams use the *bulk* connection. Heartbeats, votes and leadership transfers are unary RPCs on
+//! the *control* connection.
+//!
+//! Every AppendEntries request that a follower accepts is reported to the [`Lease`], with the time at which it was
+//! sent. From those times, the lease determines how long the leader may serve reads without contacting a quorum.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use omma_common::ids::{GroupId, NodeId};
+use omma_proto_internal::v1 as proto;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::{BasicNode, Instant as _, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tonic::{Code, Status};
+
+use super::lease::Lease;
+use super::peers::{Peer, Peers};
+use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotChecksum};
+use super::storage::purging::SnapshotTransfers;
+use super::types::{Instant, RpcError, Snapshot, TypeConfig, Vote};
+use super::wire::{self, MalformedMessage, VoteKind};
+use crate::state_machine::{SnapshotChunks, StateMachineError};
+
+/// An append stream is closed and reopened if a request has had no response for this long. The timeout is generous
+/// because a follower responds only after its fsync, and because detecting dead followers is the job of the heartbeats.
+const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often an append stream without responses is checked for a stall.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(1250);
+/// Timeout for opening an append stream, which takes a round trip and sometimes a new connection.
+const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for the follower to install a snapshot, after it has been sent completely.
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// Number of snapshot chunks that are read ahead of the network.
+const SNAPSHOT_READ_AHEAD_CHUNKS: usize = 4;
+
+/// Creates the clients with which one replica reaches the other members of its group.
+#[derive(Clone)]
+pub(super) struct Network {
+    pub(super) group: GroupId,
+    pub(super) local_node: NodeId,
+    pub(super) peers: Arc<Peers>,
+    pub(super) snapshot_transfers: SnapshotTransfers,
+    pub(super) lease: Arc<Lease>,
+    /// How long to wait for the response to a heartbeat. It must cover the lease: followers that receive heartbeats
+    /// elect no other leader, so a leader that discarded their slow responses would block its group indefinitely.
+    pub(super) heartbeat_timeout: Duration,
+}
+
+/// Sends RPCs to one other member of the group.
+pub(super) struct PeerClient {
+    network: Network,
+    target: NodeId,
+    /// The target's address according to the group's membership. It is used only if [`Peers`] has no current address
+    /// for the target.
+    membership_address: String,
+    /// Whether this client carries heartbeats, which are sent as unary RPCs instead of over an append stream.
+    is_heartbeat_client: bool,
+}
+
+/// An open stream of pipelined AppendEntries requests.
+struct AppendStream {
+    responses: tonic::Streaming<proto::AppendResponse>,
+    /// The requests that have no response yet, oldest first. Responses arrive in the same order.
+    in_flight: Arc<Mutex<VecDeque<SentRequest>>>,
+}
+
+/// What the lease needs to know about an AppendEntries request.
+#[derive(Clone, Copy)]
+struct SentRequest {
+    term: u64,
+    sent_at: Instant,
+}
+
+impl SentRequest {
+    /// Describes `request` as being sent now.
+    fn new(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        Self {
+            term: request.vote.leader_id.term,
+            sent_at: Instant::now(),
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = PeerClient;
+
+    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> PeerClient {
+        PeerClient {
+            network: self.clone(),
+            target,
+            membership_address: node.addr.clone(),
+            is_heartbeat_client: false,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> PeerClient {
+        PeerClient {
+            is_heartbeat_client: true,
+            ..self.new_client(target, node).await
+        }
+    }
+}
+
+fn malformed_response(error: MalformedMessage) -> RpcError {
+    NetworkError::new(&error).into()
+}
+
+impl PeerClient {
+    /// Returns the connections to the target.
+    fn peer(&self) -> Result<Peer, RpcError> {
+        self.network
+            .peers
+            .get(self.target, &self.membership_address)
+            .map_err(|error| Unreachable::new(&error).into())
+    }
+
+    fn timeout_error(&self, rpc: RPCTypes, rpc_timeout: Duration) -> RpcError {
+        Timeout {
+            action: rpc,
+            id: self.network.local_node,
+            target: self.target,
+            timeout: rpc_timeout,
+        }
+        .into()
+    }
+
+    /// Converts a gRPC error to openraft's error type.
+    fn status_error(&self, rpc: RPCTypes, rpc_timeout: Duration, status: &Status) -> RpcError {
+        match status.code() {
+            Code::Unavailable => Unreachable::new(status).into(),
+            Code::DeadlineExceeded | Code::Cancelled => self.timeout_error(rpc, rpc_timeout),
+            _ => NetworkError::new(status).into(),
+        }
+    }
+
+    /// Waits up to `rpc_timeout` for the `response` to an RPC.
+    async fn await_response<T>(
+        &self,
+        rpc: RPCTypes,
+        rpc_timeout: Duration,
+        response: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<T, RpcError> {
+        match timeout(rpc_timeout, response).await {
+            Ok(Ok(response)) => Ok(response.into_inner()),
+            Ok(Err(status)) => Err(self.status_error(rpc, rpc_timeout, &status)),
+            Err(_) => Err(self.timeout_error(rpc, rpc_timeout)),
+        }
+    }
+
+    /// Tells the lease that the target has accepted `request`.
+    fn extend_lease(&self, request: SentRequest) {
+        let lease = &self.network.lease;
+        lease.record_contact(self.target, request.term, request.sent_at);
+    }
+
+    async fn request_vote(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+        kind: VoteKind,
+        rpc_timeout: Duration,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let mut client = self.peer()?.control;
+        let request = wire::encode_vote_request(self.network.group, self.target, request, kind);
+
+        let response = self
+            .await_response(RPCTypes::Vote, rpc_timeout, client.vote(request))
+            .await?;
+        wire::decode_vote_response(&response).map_err(malformed_response)
+    }
+
+    /// Opens a stream that sends each of the `requests` as soon as openraft produces it.
+    async fn open_append_stream<S>(&self, requests: S) -> Result<AppendStream, RpcError>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        let mut client = self.peer()?.bulk;
+        let group = self.network.group;
+        let target = self.target;
+
+        let in_flight = Arc::new(Mutex::new(VecDeque::new()));
+        let outbound_messages = requests.map({
+            let in_flight = in_flight.clone();
+            move |request| {
+                in_flight.lock().push_back(SentRequest::new(&request));
+                wire::encode_append_request(group, target, &request)
+            }
+        });
+
+        let responses = self
+            .await_response(
+                RPCTypes::AppendEntries,
+                STREAM_OPEN_TIMEOUT,
+                client.stream_append(outbound_messages),
+            )
+            .await?;
+        Ok(AppendStream { responses, in_flight })
+    }
+
+    /// Waits for the next response on `stream`, or returns `None` if the follower has closed it.
+    ///
+    /// An idle stream stays open indefinitely. The wait times out only if a request is outstanding for too long.
+    async fn next_append_response(
+        &self,
+        stream: &mut AppendStream,
+    ) -> Option<Result<AppendResult<TypeConfig>, RpcError>> {
+        loop {
+            match timeout(STALL_CHECK_INTERVAL, stream.responses.message()).await {
+                Ok(Ok(Some(response))) => {
+                    let request = stream.in_flight.lock().pop_front();
+                    let result = wire::decode_append_response(&response).map_err(malformed_response);
+
+                    let is_accepted = matches!(result, Ok(Ok(_)));
+                    if is_accepted && let Some(request) = request {
+                        self.extend_lease(request);
+                    }
+                    return Some(result);
+                }
+                Ok(Ok(None)) => return None,
+                Ok(Err(status)) => {
+                    let error = self.status_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT, &status);
+                    return Some(Err(error));
+                }
+                Err(_) => {
+                    let oldest_request = stream.in_flight.lock().front().copied();
+                    if oldest_request.is_some_and(|request| request.sent_at.elapsed() > STREAM_STALL_TIMEOUT) {
+                        return Some(Err(self.timeout_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT)));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Streams `snapshot` to the target, waits until it is installed, and returns the target's vote.
+    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, rpc_timeout: Duration) -> Result<Vote, RpcError> {
+        let mut client = self.peer()?.bulk;
+        let header = wire::encode_snapshot_header(self.network.group, self.target, &vote, &snapshot.meta);
+
+        // Reading the chunks blocks, so another thread feeds them to the RPC through a channel.
+        let (sender, receiver) = mpsc::channel(SNAPSHOT_READ_AHEAD_CHUNKS);
+        let sender_task =
+            tokio::task::spawn_blocking(move || send_snapshot_messages(header, snapshot.snapshot, &sender));
+        let outbound_messages = tokio_stream::wrappers::ReceiverStream::new(receiver);
+        let rpc = self.await_response(
+            RPCTypes::InstallSnapshot,
+            rpc_timeout,
+            client.install_snapshot(outbound_messages),
+        );
+        tokio::pin!(rpc);
+
+        let response = tokio::select! {
+            biased;
+            response = &mut rpc => response?,
+            outcome = sender_task => match outcome {
+                Ok(Ok(SendOutcome::Finished)) => match timeout(SNAPSHOT_INSTALL_TIMEOUT, rpc).await {
+                    Ok(response) => response?,
+                    Err(_) => return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_INSTALL_TIMEOUT)),
+                },
+                Ok(Ok(SendOutcome::Stalled)) => {
+                    return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_STALL_TIMEOUT));
+                }
+                Ok(Err(read_error)) => return Err(NetworkError::new(&read_error).into()),
+                Err(join_error) => return Err(NetworkError::new(&join_error).into()),
+            },
+        };
+        wire::decode_snapshot_response(&response).map_err(malformed_response)
+    }
+}
+
+/// How [`send_snapshot_messages`] ended.
+enum SendOutcome {
+    /// All messages were sent, or the RPC ended early. Either way, the RPC's response tells the result.
+    Finished,
+    /// The network accepted no message for [`SNAPSHOT_STALL_TIMEOUT`].
+    Stalled,
+}
+
+/// Sends a snapshot's header, chunks and trailer to `sender`, as fast as the network accepts them. Blocks the calling
+/// thread.
+///
+/// # Errors
+/// Fails if a chunk cannot be read from the state machine.
+fn send_snapshot_messages(
+    header: proto::SnapshotHeader,
+    chunks: SnapshotChunks,
+    sender: &mpsc::Sender<proto::InstallSnapshotRequest>,
+) -> Result<SendOutcome, StateMachineError> {
+    use proto::install_snapshot_request::Message;
+    let try_send = |message| {
+        let request = proto::InstallSnapshotRequest { message: Some(message) };
+        Handle::current()
+            .block_on(sender.send_timeout(request, SNAPSHOT_STALL_TIMEOUT))
+            .is_ok()
+    };
+
+    let mut checksum = SnapshotChecksum::default();
+    let mut all_sent = try_send(Message::Header(header));
+    for chunk in chunks {
+        if !all_sent {
+            break;
+        }
+        let chunk = chunk?;
+        checksum.update(&chunk);
+        all_sent = try_send(Message::Chunk(chunk));
+    }
+    if all_sent {
+        all_sent = try_send(Message::Trailer(checksum.trailer()));
+    }
+
+    if all_sent || sender.is_closed() {
+        Ok(SendOutcome::Finished)
+    } else {
+        Ok(SendOutcome::Stalled)
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for PeerClient {
+    type SnapshotData = SnapshotChunks;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        _option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        let mut client = self.peer()?.control;
+        let sent_request = SentRequest::new(&request);
+        let request = wire::encode_append_request(self.network.group, self.target, &request);
+
+        // openraft suggests the heartbeat interval as the timeout, but also accepts later responses.
+        let rpc_timeout = self.network.heartbeat_timeout;
+        let response = self
+            .await_response(RPCTypes::AppendEntries, rpc_timeout, client.append(request))
+            .await?;
+        let result = wire::decode_append_response(&response).map_err(malformed_response)?;
+
+        // A follower that reports a log conflict has still accepted this replica as its leader.
+        if !matches!(result, Err(AppendError::HigherVote(_))) {
+            self.extend_lease(sent_request);
+        }
+        Ok(result)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        if self.is_heartbeat_client {
+            return stream_append_sequential(self, input, option);
+        }
+
+        Box::pin(async move {
+            let client: &PeerClient = self;
+            let stream = client.open_append_stream(input).await?;
+            let results = stream::unfold(Some(stream), move |open_stream| async move {
+                let mut stream = open_stream?;
+                let result = client.next_append_response(&mut stream).await?;
+                // An error or a rejection ends the stream.
+                let is_accepted = matches!(result, Ok(Ok(_)));
+                Some((result, is_accepted.then_some(stream)))
+            });
+            Ok(Box::pin(results) as BoxStream<'s, _>)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        self.request_vote(&request, VoteKind::Vote, option.hard_ttl()).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        self.request_vote(&request, VoteKind::PreVote, option.hard_ttl()).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // While this guard exists, purging keeps the entries that the follower will need after the snapshot.
+        let _transfer_guard = self.network.snapshot_transfers.begin();
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            result = self.send_snapshot(vote, snapshot, option.hard_ttl()) => Ok(SnapshotResponse::new(result?)),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        // Give up the lease before the request is sent, because the new leader will not wait for it to expire.
+        self.network.lease.revoke(request.from_leader().leader_id.term);
+
+        let mut client = self.peer()?.control;
+        let request = wire::encode_transfer_request(self.network.group, &request);
+        let rpc = client.transfer_leader(request);
+        let response = self
+            .await_response(RPCTypes::TransferLeader, option.hard_ttl(), rpc)
+            .await?;
+        wire::decode_transfer_response(&response).map_err(malformed_response)
+    }
+}
