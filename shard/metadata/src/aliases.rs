@@ -7,7 +7,8 @@ use omma_common::ids::check_collection_name;
 use omma_proto::v1::{Alias, Collection};
 use omma_proto_internal::v1::{DeleteAlias, Metadata, MetadataRejection, SetAlias};
 
-use crate::effect::{CommandResult, Effect, collection_position, live_collection};
+use crate::effect::{CommandResult, Effect};
+use crate::lookup::{collection_position, live_collection};
 
 /// Searches the aliases, which are sorted by name. As in [`slice::binary_search`], `Err` holds the insertion point.
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {

@@ -8,7 +8,9 @@ use omma_common::ids::check_collection_name;
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::{CollectionEntry, Metadata, MetadataRejection, UpdateCollection};
 
-use crate::effect::{CommandResult, Effect, collection_position, live_entry};
+use crate::default_field::choose_default;
+use crate::effect::{CommandResult, Effect};
+use crate::lookup::{collection_position, live_entry};
 use crate::{aliases, fields, jobs};
 
 /// Creates a collection.
@@ -32,7 +34,7 @@ pub(crate) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     for field in requested.fields {
         fields::insert(&mut entry, &metadata.models, field)?;
     }
-    fields::choose_default(&mut entry, &requested.default_field)?;
+    choose_default(&mut entry, &requested.default_field)?;
     let collection = entry.collection.clone().unwrap_or_default();
     fields::check_weights_size(&collection)?;
 
@@ -88,7 +90,7 @@ pub(crate) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Comma
     let entry = live_entry(metadata, &update.name)?;
     let old_entry = entry.clone();
     if let Some(name) = update.default_field {
-        fields::choose_default(entry, &name)?;
+        choose_default(entry, &name)?;
     }
 
     let collection = entry.collection.get_or_insert_default();

@@ -11,25 +11,14 @@
 
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::{
-    CollectionEntry, DeleteCollection, DeletedCollectionEntry, DeletedCollectionSelector, Metadata, MetadataRejection,
-    PurgeCollection, PurgeExpiredCollections, RemoveCollection, UndeleteCollection,
+    DeleteCollection, DeletedCollectionEntry, DeletedCollectionSelector, Metadata, MetadataRejection, PurgeCollection,
+    PurgeExpiredCollections, RemoveCollection, UndeleteCollection,
 };
 use prost_types::Timestamp;
 
-use crate::effect::{ChangeResult, CommandResult, Effect, collection_position};
+use crate::effect::{ChangeResult, CommandResult, Effect};
+use crate::lookup::collection_position;
 use crate::{aliases, collections, jobs, models};
-
-/// Returns the entries of all collections that have data in the shard groups: first the live ones, then the deleted
-/// ones.
-pub(crate) fn stored_entries(metadata: &Metadata) -> impl Iterator<Item = &CollectionEntry> {
-    let deleted_entries = metadata.deleted_collections.iter().flat_map(|deleted| &deleted.entry);
-    metadata.collections.iter().chain(deleted_entries)
-}
-
-/// Returns the collections of [`stored_entries`]. All of them use memory, disk space, models and weights.
-pub fn stored_collections(metadata: &Metadata) -> impl Iterator<Item = &Collection> {
-    stored_entries(metadata).flat_map(|entry| &entry.collection)
-}
 
 fn collection_of(deleted: &DeletedCollectionEntry) -> Option<&Collection> {
     deleted.entry.as_ref()?.collection.as_ref()

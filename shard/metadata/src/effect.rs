@@ -1,7 +1,7 @@
-//! The result types of metadata commands, and the lookup of collections by name.
+//! The result types of metadata commands.
 
 use omma_proto::v1::Collection;
-use omma_proto_internal::v1::{CollectionEntry, Metadata, MetadataRejection};
+use omma_proto_internal::v1::MetadataRejection;
 
 /// The effect of an accepted command.
 pub(crate) struct Effect {
@@ -46,38 +46,3 @@ pub(crate) type CommandResult = Result<Effect, MetadataRejection>;
 
 /// The result of a command that returns no collection: whether the metadata changed, or why the command was rejected.
 pub(crate) type ChangeResult = Result<bool, MetadataRejection>;
-
-/// Searches the collections, which are sorted by name. As in [`slice::binary_search`], `Err` holds the insertion point.
-pub(crate) fn collection_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
-    metadata
-        .collections
-        .binary_search_by(|entry| collection_name(entry).cmp(name))
-}
-
-fn collection_name(entry: &CollectionEntry) -> &str {
-    entry.collection.as_ref().map_or("", |collection| &collection.name)
-}
-
-/// Returns the entry of the collection `name`.
-///
-/// # Errors
-/// Fails if the collection does not exist.
-pub(crate) fn live_entry<'a>(
-    metadata: &'a mut Metadata,
-    name: &str,
-) -> Result<&'a mut CollectionEntry, MetadataRejection> {
-    let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
-    Ok(&mut metadata.collections[position])
-}
-
-/// Returns the collection `name`.
-///
-/// # Errors
-/// Fails if the collection does not exist.
-pub(crate) fn live_collection<'a>(
-    metadata: &'a mut Metadata,
-    name: &str,
-) -> Result<&'a mut Collection, MetadataRejection> {
-    let entry = live_entry(metadata, name)?;
-    entry.collection.as_mut().ok_or(MetadataRejection::CollectionNotFound)
-}

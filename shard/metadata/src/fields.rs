@@ -1,5 +1,4 @@
-//! Commands that add and drop the fields of a collection, and the rules that choose its default field. The default
-//! field is the vector field that a search uses if it names none.
+//! Commands that add and drop the fields of a collection.
 //!
 //! A *field* holds one value for each image. Clients supply the value, or it is computed from the image file or from
 //! another field, its *input*. A *derived attribute* field, such as tags, computes attributes from the embeddings of
@@ -18,8 +17,9 @@ use omma_proto_internal::v1::{
     AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin, ReplaceMap,
 };
 
-use crate::deletion::stored_collections;
-use crate::effect::{ChangeResult, CommandResult, Effect, live_entry};
+use crate::default_field::set_default;
+use crate::effect::{ChangeResult, CommandResult, Effect};
+use crate::lookup::{live_entry, stored_collections};
 use crate::{jobs, models, subscriptions};
 
 /// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's ID. IDs are never
@@ -312,47 +312,4 @@ pub(crate) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     };
     jobs::end_matching_jobs(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
     Ok(Effect::changed(collection))
-}
-
-fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRejection> {
-    let field = Schema::from(&*collection)
-        .field_by_name(name)
-        .filter(|field| field.is_vector())
-        .ok_or(MetadataRejection::FieldNotFound)?;
-    let vector_space = field.vector_space.clone();
-    collection.default_field = field.name.clone();
-    collection.vector_space = vector_space;
-    Ok(())
-}
-
-/// Sets the default field at a client's request. A vector field normally becomes the default when its backfill
-/// completes, but fields that already exist now will not override this choice.
-///
-/// # Errors
-/// `FieldNotFound` if the collection has no vector field with this name.
-pub(crate) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRejection> {
-    set_default(entry.collection.get_or_insert_default(), name)?;
-    entry.last_field_id_at_default_choice = entry.last_field_id;
-    Ok(())
-}
-
-/// Marks a backfilling field as ready, because every image has a value for it.
-///
-/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field
-/// was added.
-pub(crate) fn complete_backfill(entry: &mut CollectionEntry, id: FieldId) {
-    let collection = entry.collection.get_or_insert_default();
-    let default_id = Schema::from(&*collection).default_field().map_or(0, |field| field.id);
-    let field = collection
-        .fields
-        .iter_mut()
-        .find(|field| field.id == id && field.state() == FieldState::Backfilling);
-    let Some(field) = field else { return };
-
-    field.set_state(FieldState::Ready);
-    if id > default_id.max(entry.last_field_id_at_default_choice) {
-        let name = field.name.clone();
-        // This only fails if the field is not a vector field, in which case the default stays.
-        let _ = set_default(collection, &name);
-    }
 }

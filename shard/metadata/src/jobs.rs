@@ -24,8 +24,8 @@ use prost::Message;
 use prost_types::Timestamp;
 
 use self::queue::Queue;
+use crate::default_field::complete_backfill;
 use crate::effect::{ChangeResult, CommandResult, Effect};
-use crate::fields;
 use crate::subscriptions::has_uid;
 
 /// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
@@ -392,7 +392,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
 
         let uid = job.collection_uid;
         if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
-            fields::complete_backfill(entry, field_id);
+            complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);
             // A background field is computed by this job after each write, instead of during the write, so the job
             // never ends.

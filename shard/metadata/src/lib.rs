@@ -15,6 +15,7 @@
 
 mod aliases;
 mod collections;
+mod default_field;
 pub mod deletion;
 mod effect;
 mod erasure;
@@ -24,6 +25,7 @@ pub mod fields;
 pub mod fuzzing;
 pub mod groups;
 pub mod jobs;
+pub mod lookup;
 mod models;
 mod moves;
 mod nodes;

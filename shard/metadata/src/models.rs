@@ -10,8 +10,8 @@ use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
 use omma_proto::v1::{Model, VectorSpace};
 use omma_proto_internal::v1::{Metadata, MetadataRejection};
 
-use crate::deletion::stored_collections;
 use crate::effect::ChangeResult;
+use crate::lookup::stored_collections;
 
 /// Registers a model, unless it is already registered. Models are sorted by name.
 ///

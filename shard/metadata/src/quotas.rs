@@ -14,7 +14,7 @@ use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
 use prost::encoding::{message, string};
 
-use crate::deletion::stored_collections;
+use crate::lookup::stored_collections;
 use crate::{jobs, state, subscriptions};
 
 /// A field that classifies images has a weight matrix, and a name for each class, such as a tag. Each class counts as

@@ -10,8 +10,10 @@ use omma_proto::v1::{Collection, RestoreStatus};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{FinishRestore, Metadata, MetadataRejection, RestoreCollection, SubscriptionEntry};
 
-use crate::effect::{CommandResult, Effect, live_collection, live_entry};
-use crate::{collections, fields, subscriptions};
+use crate::default_field::choose_default;
+use crate::effect::{CommandResult, Effect};
+use crate::lookup::{live_collection, live_entry};
+use crate::{collections, subscriptions};
 
 /// Creates a collection from a backup, unless it already exists with the same settings. Then restores its default field
 /// and its subscriptions, and marks it with the backup's ID, if there is one. Repeating this has no effect.
@@ -43,7 +45,7 @@ pub(crate) fn begin(metadata: &mut Metadata, restore: RestoreCollection) -> Comm
     if !schema::incompatible_settings(live_collection(&mut updated_metadata, &backup.name)?, &backup).is_empty() {
         return Err(MetadataRejection::CollectionExists);
     }
-    fields::choose_default(live_entry(&mut updated_metadata, &backup.name)?, &backup.default_field)?;
+    choose_default(live_entry(&mut updated_metadata, &backup.name)?, &backup.default_field)?;
 
     let collection = live_collection(&mut updated_metadata, &backup.name)?;
     collection.namespaced |= backup.namespaced;

@@ -11,8 +11,8 @@ use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_proto_internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
 use prost::Message;
 
-use crate::deletion::stored_entries;
 use crate::effect::ChangeResult;
+use crate::lookup::stored_entries;
 
 /// The valid retention periods of a subscription's events, in seconds.
 const RETENTION_SECONDS: Range<i64> = 1..1 << 32;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use omma_cluster::tenant;
 use omma_engine::images::ImageState;
-use omma_metadata::deletion::stored_collections;
+use omma_metadata::lookup::stored_collections;
 use omma_proto_internal::v1::Metadata;
 use omma_server::threads::blocking;
 

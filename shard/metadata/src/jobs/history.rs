@@ -8,7 +8,7 @@ use omma_proto_internal::v1::{JobEntry, Metadata};
 
 use super::queue::job_with_duplicate_cursors;
 use super::{finds_duplicates, has_ended};
-use crate::deletion::stored_entries;
+use crate::lookup::stored_entries;
 
 /// The number of jobs that are kept after they have ended.
 pub(super) const MAX_ENDED_JOBS: usize = 100;

@@ -8,6 +8,7 @@ use omma_proto_internal::v1::{AddField, DeleteCollection, DeleteModel, DropField
 
 use super::history::MAX_ENDED_JOBS;
 use super::*;
+use crate::default_field::{choose_default, complete_backfill};
 use crate::testing::{
     apply_at, client_supplied_field, collection_with_fields, create_collection_command, empty_cluster,
 };
@@ -383,16 +384,13 @@ fn a_regions_field_is_dropped_with_its_input_and_is_never_the_default() {
     );
 
     let entry = &mut cluster.0.collections[0];
-    fields::complete_backfill(entry, entry.last_field_id);
+    complete_backfill(entry, entry.last_field_id);
     let collection = entry.collection.as_ref().unwrap();
     assert_eq!(
         (collection.fields[2].state(), collection.default_field.as_str()),
         (FieldState::Ready, "old")
     );
-    assert_eq!(
-        fields::choose_default(entry, "parts"),
-        Err(MetadataRejection::FieldNotFound)
-    );
+    assert_eq!(choose_default(entry, "parts"), Err(MetadataRejection::FieldNotFound));
     assert_eq!(cluster.drop_field("old"), Err(MetadataRejection::FieldInUse));
 
     cluster.drop_field("new").unwrap();

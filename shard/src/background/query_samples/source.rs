@@ -7,7 +7,7 @@ use std::fmt;
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::ids::FieldId;
 use omma_common::models::strip_uncropped_suffix;
-use omma_metadata::deletion::stored_collections;
+use omma_metadata::lookup::stored_collections;
 use omma_proto::v1::Weights;
 use omma_proto_internal::v1::Metadata;
 
