@@ -15,6 +15,7 @@ use omma_engine::images::{ImageState, IndexingConfig, command};
 use omma_engine::search::{SearchOptions, execute};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{UpsertRecord, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, StateMachine};
 use omma_raft::store::Store;
 
@@ -66,7 +67,7 @@ fn apply(c: &mut Criterion) {
                     index += 1;
                     next_id += images;
                     CommittedEntry {
-                        index,
+                        index: LogIndex(index),
                         command: Some(upsert(next_id, &vectors[..images as usize])),
                     }
                 };
@@ -88,7 +89,7 @@ fn search(c: &mut Criterion) {
     let vectors = clustered(4, IMAGE_COUNT + 200, DIMENSION);
     for (i, chunk) in vectors[..IMAGE_COUNT].chunks(100).enumerate() {
         let entry = CommittedEntry {
-            index: i as u64 + 1,
+            index: LogIndex(i as u64 + 1),
             command: Some(upsert(i as u64 * 100, chunk)),
         };
         state.apply(vec![entry], Bytes::new()).expect("applied");

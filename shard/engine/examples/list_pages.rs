@@ -18,6 +18,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter, ImageOrder};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{UpsertRecord, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, StateMachine};
 use omma_raft::store::Store;
 
@@ -81,7 +82,7 @@ fn record(n: u64, images: u64) -> UpsertRecord {
 }
 
 fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
-    for index in state.stats().applied_index + 1..=images / IMAGES_PER_COMMAND {
+    for index in state.stats().applied_index.0 + 1..=images / IMAGES_PER_COMMAND {
         let records = ((index - 1) * IMAGES_PER_COMMAND..index * IMAGES_PER_COMMAND)
             .map(|n| record(n, images))
             .collect();
@@ -93,7 +94,13 @@ fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
             ..UpsertRecords::default()
         };
         let command = Some(command::encode("", UID, Command::Upsert(upsert)));
-        state.apply(vec![CommittedEntry { index, command }], Bytes::new())?;
+        state.apply(
+            vec![CommittedEntry {
+                index: LogIndex(index),
+                command,
+            }],
+            Bytes::new(),
+        )?;
     }
     Ok(state.flush()?)
 }

@@ -1,6 +1,7 @@
 //! The fuzz target for metadata commands.
 
 use omma_proto_internal::v1::{Metadata, MetadataCommand};
+use omma_raft::LogIndex;
 use prost::Message;
 
 use crate::state::apply;
@@ -13,7 +14,7 @@ pub fn metadata(bytes: &[u8]) {
     let mut metadata = Metadata::default();
     let mut replica = Metadata::default();
     let mut remaining = bytes;
-    for index in 1.. {
+    for index in (1..).map(LogIndex) {
         if remaining.is_empty() {
             break;
         }

@@ -12,6 +12,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::{Collection, Field};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
+use omma_raft::LogIndex;
 use prost::encoding::{message, string};
 
 use crate::lookup::stored_collections;
@@ -249,7 +250,7 @@ fn usage_by_scope<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<Quota
 /// be reduced.
 pub fn dry_run(metadata: &Metadata, command: MetadataCommand, quotas: &Quotas) -> Result<MetadataOutcome, ApiError> {
     let mut updated_metadata = metadata.clone();
-    let outcome = state::apply(&mut updated_metadata, metadata.version, command);
+    let outcome = state::apply(&mut updated_metadata, LogIndex(metadata.version), command);
 
     let usage_before = usage_by_scope(metadata, quotas);
     let usage_after = usage_by_scope(&updated_metadata, quotas);

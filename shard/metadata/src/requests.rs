@@ -126,6 +126,7 @@ mod tests {
     use omma_proto::v1::{Field, FieldKind, VectorSpace};
     use omma_proto_internal::v1::metadata_outcome::Outcome;
     use omma_proto_internal::v1::{MetadataOutcome, SetAlias, SetMovesPaused};
+    use omma_raft::LogIndex;
     use prost::Message;
 
     use super::*;
@@ -144,7 +145,11 @@ mod tests {
             request_id: request_id.to_owned(),
             fingerprint,
         });
-        apply(metadata, metadata.version + 1, MetadataCommand { request, ..command })
+        apply(
+            metadata,
+            LogIndex(metadata.version + 1),
+            MetadataCommand { request, ..command },
+        )
     }
 
     fn pause(paused: bool) -> Command {

@@ -6,6 +6,7 @@ use omma_proto::v1::{Collection, Model};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
 use omma_proto_internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRejection};
+use omma_raft::LogIndex;
 
 use crate::effect::{ChangeResult, CommandResult, Effect};
 use crate::{
@@ -20,7 +21,7 @@ const NO_JOB: u64 = 0;
 ///
 /// The metadata remembers recent requests by their IDs, and a retry of one of them is not executed again. The retry
 /// gets the original outcome, with the command of the first attempt in `first_command`.
-pub(crate) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
+pub(crate) fn apply(metadata: &mut Metadata, index: LogIndex, command: MetadataCommand) -> MetadataOutcome {
     let mut first_command = None;
     let result = match requests::find_original(metadata, &command) {
         Ok(Some(original)) => {
@@ -38,7 +39,7 @@ pub(crate) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
     let (outcome, job_id) = match result {
         Ok(effect) => {
             if effect.changed {
-                metadata.version = index;
+                metadata.version = index.0;
             }
             (Outcome::Done(effect.collection), effect.job_id)
         }

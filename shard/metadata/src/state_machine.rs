@@ -164,6 +164,7 @@ impl StateMachine for MetadataStateMachine {
 mod tests {
     use omma_proto_internal::v1::metadata_command::Command;
     use omma_proto_internal::v1::{FormCluster, Group, Node, RaiseFeatureLevel};
+    use omma_raft::LogIndex;
 
     use super::*;
     use crate::feature_level::UnknownFeatureLevel;
@@ -199,7 +200,13 @@ mod tests {
                 request: None,
             };
             let command = Some(command.encode_to_vec().into());
-            machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
+            machine.apply(
+                vec![CommittedEntry {
+                    index: LogIndex(index),
+                    command,
+                }],
+                Bytes::new(),
+            )
         };
         let is_level_too_new = |error: StateMachineError| match error {
             StateMachineError::Other(error) => error

@@ -4,6 +4,7 @@ use omma_common::source;
 use omma_proto::v1::{Collection, Field, FieldKind, FieldState, VectorSpace};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{CreateCollection, Metadata, MetadataCommand, MetadataOutcome};
+use omma_raft::LogIndex;
 
 use crate::state;
 
@@ -22,7 +23,7 @@ pub(crate) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) ->
         command: Some(command),
         request: None,
     };
-    state::apply(metadata, index, command)
+    state::apply(metadata, LogIndex(index), command)
 }
 
 /// Returns a field whose embeddings the client supplies, in a vector space with the same name.

@@ -17,6 +17,9 @@ pub mod format;
 pub mod fuzzing;
 pub mod group;
 mod log;
+mod log_index;
 pub mod metrics;
 pub mod state_machine;
 pub mod store;
+
+pub use log_index::LogIndex;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::LogIndex;
 use crate::format::DamagedData;
 use crate::store::StoreError;
 
@@ -9,7 +10,7 @@ use crate::store::StoreError;
 #[derive(Debug, Clone)]
 pub struct CommittedEntry {
     /// The entry's log index.
-    pub index: u64,
+    pub index: LogIndex,
     /// The command, or `None` for Raft's internal entries (no-ops and membership changes), which only advance the
     /// applied index.
     pub command: Option<Bytes>,

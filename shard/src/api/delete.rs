@@ -60,7 +60,7 @@ impl ShardApi {
         Ok(DeleteImagesResponse {
             deleted_count: outcome.deleted_count,
             stale_count: stale_count as u32,
-            applied_index,
+            applied_index: applied_index.0,
             collection_uid: outcome.collection_uid,
         })
     }

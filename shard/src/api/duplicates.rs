@@ -131,7 +131,9 @@ impl ShardApi {
             deadline,
         )
         .await?;
-        Ok(ChangeDuplicatesResponse { applied_index })
+        Ok(ChangeDuplicatesResponse {
+            applied_index: applied_index.0,
+        })
     }
 
     /// Looks up the kept copies in this shard group. A kept copy is the visible image that represents its hidden

@@ -7,6 +7,7 @@ use omma_proto_internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
     PollEventsResponse, UpsertRecords,
 };
+use omma_raft::LogIndex;
 use omma_raft::group::Barrier;
 use omma_server::threads::blocking;
 
@@ -53,7 +54,7 @@ impl ShardApi {
     ) -> ApiResult<PollEventsResponse> {
         let (replica, _) = self.local_replica(request.header)?;
         replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
-        Ok(replica.state.poll_events(request.after_index))
+        Ok(replica.state.poll_events(LogIndex(request.after_index)))
     }
 
     /// Returns up to `request.count` events that follow the position `request.after`.

@@ -12,6 +12,7 @@ use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::placement_service_server::PlacementService;
 use omma_proto_internal::v1::*;
+use omma_raft::LogIndex;
 use omma_raft::group::Barrier;
 use omma_server::threads::blocking;
 use tonic::{Request, Response};
@@ -40,7 +41,7 @@ impl PlacementService for Node {
             .get(group_id)
             .ok_or_else(|| errors::unknown_group(group_id))?;
         let log_index = replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        Ok(Response::new(GetReadIndexResponse { log_index }))
+        Ok(Response::new(GetReadIndexResponse { log_index: log_index.0 }))
     }
 
     async fn change_members(&self, request: Request<ChangeMembersRequest>) -> RpcResult<ChangeMembersResponse> {
@@ -61,7 +62,9 @@ impl PlacementService for Node {
             return Err(errors::missing_field("set_voters").into());
         }
 
-        replica.change_members(membership_log_index, change, deadline).await?;
+        replica
+            .change_members(LogIndex(membership_log_index), change, deadline)
+            .await?;
         Ok(Response::new(ChangeMembersResponse {}))
     }
 

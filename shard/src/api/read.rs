@@ -16,6 +16,7 @@ use omma_engine::StateError;
 use omma_engine::images::ImageState;
 use omma_proto::v1::{Consistency, Filter};
 use omma_proto_internal::v1::GroupRequestHeader;
+use omma_raft::LogIndex;
 use omma_raft::group::Barrier;
 use omma_raft::store::StoreError;
 use omma_server::fair::{Permits, QuotaGuard};
@@ -41,7 +42,7 @@ pub(super) struct GroupRead {
     pub(super) state: ImageState,
     pub(super) header: GroupRequestHeader,
     pub(super) deadline: Deadline,
-    pub(super) applied_index: u64,
+    pub(super) applied_index: LogIndex,
     /// Held until the work ends, even if the request is cancelled earlier.
     _permit: Arc<Permits>,
 }
@@ -50,7 +51,7 @@ pub(super) struct GroupRead {
 pub(super) struct ReadyReplica {
     pub(super) state: ImageState,
     pub(super) header: GroupRequestHeader,
-    applied_index: u64,
+    applied_index: LogIndex,
 }
 
 impl ShardApi {
@@ -78,16 +79,16 @@ impl ShardApi {
     ) -> ApiResult<ReadyReplica> {
         let (LocalReplica { raft, state, .. }, header) = self.local_replica(header)?;
 
-        let mut applied_index = 0;
+        let mut applied_index = LogIndex::ZERO;
         if let Some(mut barrier) = barrier {
             // Also wait for the log entry that gave the group the hash slots that the sender expects it to have.
             if let Barrier::AtLeast(index) = &mut barrier {
-                *index = header.slot_assignment_log_index.max(*index);
+                *index = LogIndex(header.slot_assignment_log_index).max(*index);
             }
             let span =
                 telemetry::child_span_if_traced(|| tracing::debug_span!("read barrier", group = header.group_id));
             applied_index = raft.read_barrier(barrier, deadline).instrument(span).await?;
-            if applied_index < header.slot_assignment_log_index {
+            if applied_index < LogIndex(header.slot_assignment_log_index) {
                 return Err(StateError::SlotsMoved.into());
             }
         }
@@ -214,7 +215,7 @@ impl ResponseBudget {
 pub(super) fn barrier_for_consistency(consistency: i32, min_applied_index: u64) -> Barrier {
     match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,
-        Ok(Consistency::Session) => Barrier::AtLeast(min_applied_index),
+        Ok(Consistency::Session) => Barrier::AtLeast(LogIndex(min_applied_index)),
         _ => Barrier::Linearizable,
     }
 }

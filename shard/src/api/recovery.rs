@@ -72,6 +72,6 @@ impl RecoveryService for Node {
         let (_, log_index) = replica
             .propose_without_request_id(NO_COLLECTION, Command::ResetSlots(reset), deadline)
             .await?;
-        Ok(Response::new(ResetGroupSlotsResponse { log_index }))
+        Ok(Response::new(ResetGroupSlotsResponse { log_index: log_index.0 }))
     }
 }

@@ -211,6 +211,6 @@ fn read_stored_results(
     }
     Ok(ReplayUpsertResponse {
         results,
-        applied_index: earlier_attempts.index,
+        applied_index: earlier_attempts.index.0,
     })
 }

@@ -126,7 +126,7 @@ impl ShardApi {
             let results = outcome.effects().zip(are_images);
             let skipped = results.filter(|(effect, is_image)| *is_image && *effect == WriteEffect::Stale);
             response.skipped_count += skipped.count() as u32;
-            response.applied_index = applied_index;
+            response.applied_index = applied_index.0;
         }
         Ok(response)
     }

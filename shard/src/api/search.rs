@@ -96,7 +96,7 @@ impl GroupRead {
         masked_fields::check(&self.state, &self.header)?;
         Ok(SearchGroupResponse {
             hits,
-            applied_index: self.applied_index,
+            applied_index: self.applied_index.0,
             missing_counts,
             keyword_statistics,
         })

@@ -139,7 +139,7 @@ impl ShardApi {
         });
         Ok(UpsertImagesResponse {
             results: results.collect(),
-            applied_index,
+            applied_index: applied_index.0,
         })
     }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_engine::images::digest_history::{compare, diverged_at};
 use omma_proto_internal::v1::GetDigestsRequest;
+use omma_raft::LogIndex;
 use omma_raft::group::{Replica, Role};
 use parking_lot::Mutex;
 
@@ -98,7 +99,7 @@ async fn compare_group(
     }
 }
 
-fn record_comparison(divergence: &Divergence, group: GroupId, peer: NodeId, index: u64, is_equal: bool) {
+fn record_comparison(divergence: &Divergence, group: GroupId, peer: NodeId, index: LogIndex, is_equal: bool) {
     let labels = [&*group.to_string(), &*peer.to_string()];
     DIGESTS_COMPARED.with(&labels).inc();
     // Add 1 for a mismatch and 0 otherwise, so that the time series exists even before the first mismatch.
@@ -110,7 +111,7 @@ fn record_comparison(divergence: &Divergence, group: GroupId, peer: NodeId, inde
         tracing::error!(
             group,
             peer,
-            index,
+            index = index.0,
             "A REPLICA DIFFERS from its leader at the same applied index. A replica that differs from the majority is \
              rebuilt. If there are only two replicas, stop the faulty node and restart it with an empty data folder"
         );

@@ -12,6 +12,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto_internal::v1::ForgetOutcomes;
 use omma_proto_internal::v1::image_command::Command;
+use omma_raft::LogIndex;
 use omma_raft::group::Role;
 use omma_server::threads::blocking;
 
@@ -51,10 +52,12 @@ pub(crate) async fn expire_request_outcomes(replicas: &Replicas, window: Duratio
     }
 }
 
-async fn remove_outcomes(replica: LocalReplica, until_index: u64) -> Result<(), ApiError> {
+async fn remove_outcomes(replica: LocalReplica, until_index: LogIndex) -> Result<(), ApiError> {
     let state = replica.state.clone();
     if blocking(move || state.has_outcomes_up_to(until_index)).await? {
-        let command = Command::ForgetOutcomes(ForgetOutcomes { until_index });
+        let command = Command::ForgetOutcomes(ForgetOutcomes {
+            until_index: until_index.0,
+        });
         replica
             .propose_without_request_id(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;

@@ -9,6 +9,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_metadata::feature_level::MAX_FEATURE_LEVEL;
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::{Metadata, Node as Peer, ObserveNodeRequest, ObserveNodeResponse, ObservedReplica};
+use omma_raft::LogIndex;
 use omma_raft::group::{Barrier, Replica, Role};
 use omma_server::rpc::PeerDialer;
 use omma_server::threads::blocking;
@@ -48,7 +49,7 @@ impl Cluster {
         // indexing backlog to check. The remaining reports are for the shard groups, in the same order as `stats`.
         replicas[0].may_lead = can_encode;
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
-            replica.applied_index = stats.applied_index;
+            replica.applied_index = stats.applied_index.0;
             replica.may_lead = can_encode && stats.unindexed_count <= max_unindexed;
             replica.image_count = stats.image_count;
         }
@@ -89,7 +90,7 @@ impl Cluster {
     ///
     /// Followers learn that an entry is committed from the leader's next message. If the leader fails before sending
     /// it, they reject reads that depend on the entry until a new leader is elected.
-    pub(super) async fn wait_applied(&self, metadata: &Metadata, group: GroupId, index: u64) {
+    pub(super) async fn wait_applied(&self, metadata: &Metadata, group: GroupId, index: LogIndex) {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             let reports = self
@@ -117,11 +118,11 @@ fn nodes_with_replica(metadata: &Metadata, group: GroupId) -> Vec<&Peer> {
     metadata.nodes.iter().filter(|node| has_replica(node.node_id)).collect()
 }
 
-fn all_applied(reports: &BTreeMap<NodeId, ObserveNodeResponse>, group: GroupId, index: u64) -> bool {
+fn all_applied(reports: &BTreeMap<NodeId, ObserveNodeResponse>, group: GroupId, index: LogIndex) -> bool {
     let replicas = reports.values().flat_map(|report| &report.replicas);
     replicas
         .filter(|replica| replica.group_id == group)
-        .all(|replica| replica.applied_index >= index)
+        .all(|replica| LogIndex(replica.applied_index) >= index)
 }
 
 /// Returns a replica's Raft state. For shard groups, the caller adds the statistics of the images.
@@ -137,13 +138,13 @@ pub(super) async fn observe_replica(replica: &Replica) -> ObservedReplica {
         group_id: state.group,
         term: state.term,
         is_leader: has_confirmed_leadership && state.role == Role::Leader,
-        membership_log_index: state.membership_log_index,
+        membership_log_index: state.membership_log_index.0,
         is_membership_committed: state.is_membership_committed,
         joint: state.is_joint_consensus,
         voter_ids: state.voters,
         learner_ids: state.learners,
-        committed_index: state.commit_index,
-        applied_index: state.applied_index,
+        committed_index: state.commit_index.0,
+        applied_index: state.applied_index.0,
         may_lead: true,
         image_count: 0,
     }
@@ -171,8 +172,8 @@ mod tests {
             (2, report(vec![replica(0, 7), replica(2, 8)])),
         ];
         let nodes = BTreeMap::from(nodes);
-        assert!(all_applied(&nodes, 0, 7) && !all_applied(&nodes, 0, 8));
-        assert!(all_applied(&nodes, 2, 8) && all_applied(&nodes, 3, 8));
+        assert!(all_applied(&nodes, 0, LogIndex(7)) && !all_applied(&nodes, 0, LogIndex(8)));
+        assert!(all_applied(&nodes, 2, LogIndex(8)) && all_applied(&nodes, 3, LogIndex(8)));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use omma_metadata::groups::target_group_count;
 use omma_metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
+use omma_raft::LogIndex;
 use omma_raft::group::MAX_CAUGHT_UP_LAG;
 use tokio::time::Instant;
 
@@ -194,7 +195,7 @@ impl PlacementController {
             let view = GroupView {
                 leader,
                 has_stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
-                membership_log_index: replica.membership_log_index,
+                membership_log_index: LogIndex(replica.membership_log_index),
                 is_membership_committed: replica.is_membership_committed,
                 is_joint_consensus: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),

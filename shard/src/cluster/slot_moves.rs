@@ -25,6 +25,7 @@ use omma_proto_internal::v1::{
     ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest,
     SlotAction, SlotCursor, SlotMove, SwitchSlots,
 };
+use omma_raft::LogIndex;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -252,7 +253,7 @@ impl SlotMover {
             MoveAction::UpdateClusterMap(slot_assignment_log_index) => {
                 // The map must not route reads to replicas that do not yet know that they serve the slots.
                 cluster
-                    .wait_applied(metadata, self.target.group, slot_assignment_log_index)
+                    .wait_applied(metadata, self.target.group, LogIndex(slot_assignment_log_index))
                     .await;
                 cluster
                     .propose_command(Command::SwitchSlots(SwitchSlots {

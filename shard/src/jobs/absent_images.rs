@@ -56,7 +56,7 @@ impl JobStep<'_> {
                 (Some(command), _) => {
                     let deadline = Deadline::after(PROPOSAL_TIMEOUT);
                     let (_, index) = self.replica.propose_without_request_id(uid, command, deadline).await?;
-                    self.progress.applied_index = index;
+                    self.progress.applied_index = index.0;
                 }
             }
         }

@@ -75,7 +75,7 @@ impl JobStep<'_> {
         let (outcome, index) = job
             .propose(self.node, self.replica, records, Deadline::after(COMMAND_TIMEOUT))
             .await?;
-        self.progress.applied_index = index;
+        self.progress.applied_index = index.0;
         self.done_count += outcome
             .effects()
             .filter(|effect| *effect == WriteEffect::Updated)

@@ -22,6 +22,7 @@ use omma_engine::images::{BackfillScan, DocId, Document, ScanResult};
 use omma_proto::v1::{JobState, SkipReason};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{ComputedValue, JobEntry, Matches};
+use omma_raft::LogIndex;
 use omma_server::threads::blocking;
 
 use super::stall::{Severity, StepError};
@@ -178,14 +179,16 @@ impl<'a> JobStep<'a> {
     /// advances to the last move into this group.
     fn last_doc_to_match(&self) -> DocId {
         if self.progress.last_doc == 0 {
-            return last_doc_of_log_entry(self.progress.applied_index);
+            return last_doc_of_log_entry(LogIndex(self.progress.applied_index));
         }
 
         let metadata = self.node.cluster.metadata.current();
         let group_id = self.progress.group_id;
         let group = metadata.groups.iter().find(|group| group.group_id == group_id);
         let last_arrival_index = group.map_or(0, |group| group.slot_assignment_log_index);
-        self.progress.last_doc.max(last_doc_of_log_entry(last_arrival_index))
+        self.progress
+            .last_doc
+            .max(last_doc_of_log_entry(LogIndex(last_arrival_index)))
     }
 
     /// Returns whether this job must wait for a backfill of `field`, because images in the range of `job_scan` have no
@@ -258,8 +261,8 @@ impl<'a> JobStep<'a> {
 
 /// Returns the highest document ID that the Raft log entry at `log_index` can assign. Each entry owns a range of
 /// [`MAX_RECORDS_PER_COMMAND`] IDs.
-fn last_doc_of_log_entry(log_index: u64) -> DocId {
-    (log_index + 1) * MAX_RECORDS_PER_COMMAND as u64 - 1
+fn last_doc_of_log_entry(log_index: LogIndex) -> DocId {
+    log_index.next().0 * MAX_RECORDS_PER_COMMAND as u64 - 1
 }
 
 /// Returns the field value that stores `matches` for a document, or `None` if the stored value is the same. If the

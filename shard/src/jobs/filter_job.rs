@@ -13,6 +13,7 @@ use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{
     AttributeLimits, GroupRequestHeader, ImageOutcome, JobEntry, MatchingUpdate, UpsertRecord, UpsertRecords,
 };
+use omma_raft::LogIndex;
 use prost::Message;
 
 use super::counts;
@@ -122,7 +123,7 @@ impl FilterJob {
         replica: &LocalReplica,
         records: Vec<UpsertRecord>,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let has_records = !records.is_empty();
         let header = &GroupRequestHeader {
             group_id: replica.raft.group(),

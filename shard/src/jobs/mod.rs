@@ -301,7 +301,7 @@ impl JobStep<'_> {
             .replica
             .raft
             .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
-        self.progress.applied_index = barrier.await?;
+        self.progress.applied_index = barrier.await?.0;
 
         if self.replica.raft.status().term != self.term {
             return Err(ApiError::new(
@@ -332,7 +332,7 @@ impl JobStep<'_> {
             .replica
             .propose_without_request_id(self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
-        self.progress.applied_index = index;
+        self.progress.applied_index = index.0;
         Ok(outcome
             .effects()
             .filter(|effect| *effect == WriteEffect::Updated)

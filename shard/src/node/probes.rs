@@ -234,17 +234,17 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
     gauge(
         "omma_raft_last_log_index",
         "Last entry of this replica's log.",
-        state.last_log_index,
+        state.last_log_index.0,
     );
     gauge(
         "omma_raft_committed_index",
         "Last entry known to be committed.",
-        state.commit_index,
+        state.commit_index.0,
     );
     gauge(
         "omma_raft_applied_index",
         "Last entry applied here.",
-        state.applied_index,
+        state.applied_index.0,
     );
 
     for (peer, match_index) in replica.follower_match_indexes() {
@@ -254,7 +254,7 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
             "omma_raft_follower_lag_entries",
             help,
             &labels,
-            state.last_log_index.saturating_sub(match_index) as f64,
+            state.last_log_index.entries_after(match_index) as f64,
         );
     }
 }

@@ -18,6 +18,7 @@ use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
     GroupRequestHeader, ImageCommand, ImageOutcome, ImageRejection, KeptEntries, UpsertRecord, UpsertRecords,
 };
+use omma_raft::LogIndex;
 use omma_server::threads::blocking;
 use prost::Message;
 
@@ -113,7 +114,7 @@ impl LocalReplica {
         uid: u64,
         command: Command,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let request_id = "";
         self.propose_command(command::build(request_id, uid, command), deadline)
             .await
@@ -125,7 +126,7 @@ impl LocalReplica {
         &self,
         mut request: ImageCommand,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         match request.command.take() {
             Some(Command::Delete(delete)) => self.propose_delete(request, delete, deadline).await,
             command => self.propose_single(ImageCommand { command, ..request }, deadline).await,
@@ -137,7 +138,7 @@ impl LocalReplica {
         &self,
         command: ImageCommand,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let uid = command.collection_uid;
         self.try_propose(command, deadline)
             .await?
@@ -150,7 +151,7 @@ impl LocalReplica {
         &self,
         command: ImageCommand,
         deadline: Deadline,
-    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+    ) -> Result<Option<(ImageOutcome, LogIndex)>, ApiError> {
         self.submit(command, TenantLimits::Enforce, deadline).await
     }
 
@@ -160,7 +161,7 @@ impl LocalReplica {
         &self,
         command: ImageCommand,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let uid = command.collection_uid;
         let result = self.submit(command, TenantLimits::Ignore, deadline).await?;
         result.ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
@@ -173,7 +174,7 @@ impl LocalReplica {
         command: ImageCommand,
         tenant_limits: TenantLimits,
         deadline: Deadline,
-    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+    ) -> Result<Option<(ImageOutcome, LogIndex)>, ApiError> {
         let uid = command.collection_uid;
         let bytes = command.encode_to_vec();
 

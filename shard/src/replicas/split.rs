@@ -12,6 +12,7 @@ use omma_engine::StateError;
 use omma_engine::images::schema_of;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, UpsertRecord, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_server::threads::blocking;
 
 use super::LocalReplica;
@@ -117,9 +118,9 @@ impl LocalReplica {
         request: ImageCommand,
         mut delete: DeleteRecords,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let mut outcome = ImageOutcome::default();
-        let mut last_log_index = 0;
+        let mut last_log_index = LogIndex::ZERO;
         // A deletion writes no new values, so their cost is 0.
         let images: Vec<_> = delete.ids.iter().map(|id| (id.clone(), 0)).collect();
         for length in self.plan_command_sizes(request.collection_uid, images).await? {

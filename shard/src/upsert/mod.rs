@@ -25,6 +25,7 @@ use omma_metadata::MetadataStateMachine;
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, StoredSchema, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_server::threads::blocking_with_permit;
 
 use self::subscriptions::{SubscriptionCache, Subscriptions};
@@ -74,10 +75,10 @@ impl Upserter {
         replica: &LocalReplica,
         mut upsert: Upsert<'_>,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let mut remaining_records = std::mem::take(&mut upsert.command.records);
         let mut outcome = ImageOutcome::default();
-        let mut last_log_index = 0;
+        let mut last_log_index = LogIndex::ZERO;
 
         // Split a large upsert into several Raft commands. `is_partial` marks a command that more records will follow.
         let costs = split::record_costs(&upsert.command, &remaining_records);
@@ -103,7 +104,7 @@ impl Upserter {
         replica: &LocalReplica,
         upsert: Upsert<'_>,
         deadline: Deadline,
-    ) -> Result<(ImageOutcome, u64), ApiError> {
+    ) -> Result<(ImageOutcome, LogIndex), ApiError> {
         let Upsert {
             header,
             request_id,

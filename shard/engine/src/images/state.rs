@@ -14,6 +14,7 @@ use std::time::Duration;
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_common::ids::{FieldId, GroupId};
 use omma_proto_internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
+use omma_raft::LogIndex;
 use omma_raft::store::Store;
 use tokio::sync::oneshot;
 
@@ -40,7 +41,7 @@ pub struct ImageState {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StateStats {
     /// Log index of the last applied entry.
-    pub applied_index: u64,
+    pub applied_index: LogIndex,
     /// Number of live images in all collections.
     pub image_count: u64,
     /// Total size of all thumbnails, in bytes.
@@ -56,7 +57,7 @@ pub struct StateStats {
     /// Number of removed images that are still in vector indexes.
     pub tombstone_count: u64,
     /// Log index up to which every collection has a checkpoint.
-    pub checkpoint_log_index: u64,
+    pub checkpoint_log_index: LogIndex,
     /// Live collections.
     pub collections: Vec<StoredCollection>,
     /// Number of images added to vector indexes since the latest checkpoints.
@@ -149,7 +150,7 @@ impl ImageState {
             .iter()
             .map(|indexes| keys::log_index_of(indexes.checkpoint_extent.lock().watermark))
             .min()
-            .unwrap_or(0);
+            .unwrap_or_default();
         for collection in all_indexes {
             let index_stats = collection.stats();
             stats.indexed_image_count += index_stats.indexed as u64;
@@ -172,7 +173,7 @@ impl ImageState {
         let no_pending_changes = HashMap::new();
         let digest = digest::to_bytes(data.collections.digest(&no_pending_changes));
         digests.push(DigestAtIndex {
-            applied_index: data.applied_index(),
+            applied_index: data.applied_index().0,
             digest,
         });
         digests
@@ -183,14 +184,9 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn has_outcomes_up_to(&self, log_index: u64) -> Result<bool, StateError> {
+    pub fn has_outcomes_up_to(&self, log_index: LogIndex) -> Result<bool, StateError> {
         let data = self.data();
-        let oldest = outcomes_between(
-            &data.table,
-            data.last_expired_log_index.load(Ordering::Relaxed),
-            log_index,
-        )
-        .next();
+        let oldest = outcomes_between(&data.table, data.last_expired_log_index(), log_index).next();
         Ok(oldest.transpose()?.is_some())
     }
 

@@ -31,6 +31,7 @@ use omma_index::{Quantization, dot};
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, DropRecords, ImageOutcome};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, StateMachine};
 use omma_raft::store::Store;
 use omma_test_support::until;
@@ -98,7 +99,17 @@ pub(super) fn upsert(items: &[(String, Vec<f32>)]) -> Command {
 pub(crate) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {
     let command = Some(encode("", UID, command));
     let raft = Bytes::from(index.to_le_bytes().to_vec());
-    decode_outcome(&state.apply(vec![CommittedEntry { index, command }], raft).unwrap()[0])
+    decode_outcome(
+        &state
+            .apply(
+                vec![CommittedEntry {
+                    index: LogIndex(index),
+                    command,
+                }],
+                raft,
+            )
+            .unwrap()[0],
+    )
 }
 
 /// Generates a random sequence of commands, and tracks the state that they should produce.

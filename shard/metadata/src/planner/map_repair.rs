@@ -53,6 +53,7 @@ mod tests {
 
     use omma_common::ids::NodeId;
     use omma_proto_internal::v1::{Metadata, Node, ReplicaMove};
+    use omma_raft::LogIndex;
 
     use super::*;
     use crate::planner::{GroupView, move_step};
@@ -80,7 +81,7 @@ mod tests {
         let group_view = GroupView {
             leader: 1,
             has_stable_leader: true,
-            membership_log_index: 7,
+            membership_log_index: LogIndex(7),
             is_membership_committed: true,
             is_joint_consensus: false,
             voters: voters.iter().copied().collect(),

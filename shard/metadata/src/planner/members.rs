@@ -93,6 +93,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use omma_proto_internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
+    use omma_raft::LogIndex;
 
     use super::*;
     use crate::planner::NodeView;
@@ -120,7 +121,7 @@ mod tests {
         let group_view = GroupView {
             leader: 2,
             has_stable_leader: true,
-            membership_log_index: 7,
+            membership_log_index: LogIndex(7),
             is_membership_committed: true,
             is_joint_consensus: false,
             voters: (1..=3).collect(),

@@ -38,6 +38,7 @@ use omma_proto_internal::v1::{
     AddGroup, BeginMove, BeginSlotMove, ChangeMembersRequest, DiskSpaceLevel, EndMove, Metadata, Node, PreferLeader,
     RaiseFeatureLevel, RemoveNode, ReplicaMove, RetireGroup, SetNodeState, SlotRange,
 };
+use omma_raft::LogIndex;
 
 pub use initial::{initial_metadata_voters, initial_placement};
 
@@ -79,7 +80,7 @@ pub struct GroupView {
     /// Whether the leader has been unchanged for a few seconds.
     pub has_stable_leader: bool,
     /// The log index of the latest membership.
-    pub membership_log_index: u64,
+    pub membership_log_index: LogIndex,
     /// Whether the latest membership is committed.
     pub is_membership_committed: bool,
     /// Whether the group is in joint consensus, because a membership change is in progress or was interrupted.
@@ -102,7 +103,7 @@ impl GroupView {
     fn change_step(&self, group: GroupId, change: Change) -> Step {
         Step::ChangeMembers(ChangeMembersRequest {
             group_id: group,
-            membership_log_index: self.membership_log_index,
+            membership_log_index: self.membership_log_index.0,
             change: Some(change),
         })
     }

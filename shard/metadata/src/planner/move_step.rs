@@ -127,6 +127,7 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use omma_proto_internal::v1::{DiskSpaceLevel, Metadata, Node};
+    use omma_raft::LogIndex;
 
     use super::*;
     use crate::planner::NodeView;
@@ -158,7 +159,7 @@ mod tests {
         let group_view = GroupView {
             leader: 1,
             has_stable_leader: true,
-            membership_log_index: 7,
+            membership_log_index: LogIndex(7),
             is_membership_committed: true,
             is_joint_consensus: false,
             voters: replicas.iter().copied().collect(),

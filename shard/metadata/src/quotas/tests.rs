@@ -4,6 +4,7 @@ use omma_proto::v1::Subscription;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
 use omma_proto_internal::v1::{DeleteCollection, RestoreCollection, SetAlias};
+use omma_raft::LogIndex;
 use prost::Message;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -30,7 +31,7 @@ fn run(metadata: &mut Metadata, quotas: &Quotas, command: Command) -> Result<(),
         request: None,
     };
     dry_run(metadata, command.clone(), quotas)?;
-    let outcome = state::apply(metadata, metadata.version + 1, command).outcome;
+    let outcome = state::apply(metadata, LogIndex(metadata.version + 1), command).outcome;
     assert!(matches!(outcome, Some(Outcome::Done(_))), "{outcome:?}");
     Ok(())
 }

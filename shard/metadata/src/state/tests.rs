@@ -4,6 +4,7 @@ use omma_proto_internal::v1::{
     AddGroup, BeginSlotMove, DeleteCollection, Group, IdempotencyKey, Node, PutNode, RaiseFeatureLevel,
     RemoveCollection, SlotRange, SubscriptionEntry, UpdateCollection,
 };
+use omma_raft::LogIndex;
 use prost::Message;
 
 use super::*;
@@ -61,7 +62,7 @@ fn create_with_id(metadata: &mut Metadata, index: u64, name: &str, request_id: &
         command: Some(create(name)),
         request: Some(request),
     };
-    apply(metadata, index, command).outcome.unwrap()
+    apply(metadata, LogIndex(index), command).outcome.unwrap()
 }
 
 fn delete_and_purge(name: &str) -> Command {

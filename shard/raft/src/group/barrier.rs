@@ -17,6 +17,7 @@ use super::error::GroupError;
 use super::replica::Replica;
 use super::status::{RaftStatus, Role};
 use super::types::{Instant, LeaderId, TypeConfig};
+use crate::LogIndex;
 use crate::broken;
 
 /// The writes that a read must observe.
@@ -26,7 +27,7 @@ pub enum Barrier {
     Linearizable,
     /// Every write up to this log index, which comes from a session token (read-your-writes). Any replica can serve
     /// such a read.
-    AtLeast(u64),
+    AtLeast(LogIndex),
     /// No requirement: the read may be stale.
     Any,
 }
@@ -39,7 +40,7 @@ impl Replica {
     /// - `INVALID_ARGUMENT` if the group cannot have written the index in [`Barrier::AtLeast`].
     /// - `GROUP_UNAVAILABLE` if the leader cannot reach a quorum, or a follower does not learn of the index in time.
     /// - `DEADLINE_EXCEEDED` if `deadline` passes first.
-    pub fn read_barrier(&self, barrier: Barrier, deadline: Deadline) -> BoxFuture<'_, Result<u64, GroupError>> {
+    pub fn read_barrier(&self, barrier: Barrier, deadline: Deadline) -> BoxFuture<'_, Result<LogIndex, GroupError>> {
         Box::pin(async move {
             match barrier {
                 // `broken` injects deliberate faults for tests. In normal builds, this guard is always true.
@@ -56,7 +57,7 @@ impl Replica {
     ///
     /// The index comes from a client's session token, and may be forged. To avoid waiting for an entry that will never
     /// exist, this first establishes that the entry has been written.
-    async fn wait_until_applied(&self, index: u64, deadline: Deadline) -> Result<u64, GroupError> {
+    async fn wait_until_applied(&self, index: LogIndex, deadline: Deadline) -> Result<LogIndex, GroupError> {
         let state = self.status();
         if state.is_implausible_index(index) {
             return Err(self.invalid_token_error(index, state.last_known_index()));
@@ -75,7 +76,7 @@ impl Replica {
             }
         }
 
-        let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index);
+        let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index.0);
         if self.wait_for(deadline.remaining(), is_applied).await? {
             Ok(self.status().applied_index)
         } else {
@@ -85,7 +86,7 @@ impl Replica {
 
     /// Waits until this follower learns that the entry at `index` exists. Gives up after two election timeouts, so that
     /// the caller still has time to try the leader.
-    async fn wait_until_index_is_known(&self, index: u64, deadline: Deadline) -> Result<(), GroupError> {
+    async fn wait_until_index_is_known(&self, index: LogIndex, deadline: Deadline) -> Result<(), GroupError> {
         let group = self.group();
         let timeout = deadline.capped_at(self.inner.max_election_time).remaining();
         let is_known = move |metrics: &RaftMetrics<TypeConfig>| {
@@ -102,7 +103,7 @@ impl Replica {
     }
 
     /// Returns the error for a session token whose `index` the group has never written.
-    fn invalid_token_error(&self, index: u64, last_known_index: u64) -> GroupError {
+    fn invalid_token_error(&self, index: LogIndex, last_known_index: LogIndex) -> GroupError {
         let problem = format!(
             "refers to index {index} of group {}, whose latest index is {last_known_index}: send session tokens exactly as \
              this cluster returned them, or omit them",
@@ -113,20 +114,20 @@ impl Replica {
 
     /// Confirms that this replica is the leader, and returns an applied index that covers every write acknowledged so
     /// far. Uses the lease if it is valid.
-    async fn confirm_leadership(&self, deadline: Deadline) -> Result<u64, GroupError> {
+    async fn confirm_leadership(&self, deadline: Deadline) -> Result<LogIndex, GroupError> {
         let now = Instant::now();
         let lease = &self.inner.lease;
         let read_index = lease.read_index(&self.inner.raft.metrics().borrow_watched(), now);
 
         match read_index {
-            Some(index) => Ok(index),
+            Some(index) => Ok(LogIndex(index)),
             None => self.confirm_leadership_with_raft(deadline).await,
         }
     }
 
     /// The slow path of [`Self::confirm_leadership`]. It goes through the Raft task, which renews an expired lease with
     /// a round of heartbeats (Raft's ReadIndex protocol).
-    async fn confirm_leadership_with_raft(&self, deadline: Deadline) -> Result<u64, GroupError> {
+    async fn confirm_leadership_with_raft(&self, deadline: Deadline) -> Result<LogIndex, GroupError> {
         let lease = &self.inner.lease;
         let started_at = Instant::now();
         let mut backoff = Backoff::for_internal_rpcs();
@@ -157,7 +158,7 @@ impl Replica {
 
     /// Requests a read index from the Raft task, and waits until it is applied. The task sends a round of heartbeats
     /// unless a quorum has acknowledged this leader within `max_ack_age`.
-    async fn request_read_index(&self, max_ack_age: Duration, deadline: Deadline) -> Result<u64, GroupError> {
+    async fn request_read_index(&self, max_ack_age: Duration, deadline: Deadline) -> Result<LogIndex, GroupError> {
         let heartbeat_if_stale = true;
         let options =
             LinearizerOption::new(Some(max_ack_age), heartbeat_if_stale).with_wait_timeout(deadline.remaining());
@@ -166,7 +167,7 @@ impl Replica {
             .map_err(|_| GroupError::deadline_exceeded(self.group()))?;
 
         match result {
-            Ok(read_log_id) => Ok(self.status().applied_index.max(read_log_id.index())),
+            Ok(read_log_id) => Ok(self.status().applied_index.max(LogIndex(read_log_id.index()))),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(error))) => {
                 Err(self.convert_forward_error(&error))
             }

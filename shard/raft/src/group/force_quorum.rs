@@ -35,7 +35,7 @@ impl Replica {
                 .await
                 .map_err(|error| self.fatal_error(&error))?;
 
-            let applied_index = self.status().applied_index;
+            let applied_index = self.status().applied_index.0;
             let log = self.inner.log.state.lock();
             Ok(InspectedReplica {
                 group_id: self.group(),

@@ -17,6 +17,7 @@ use openraft::{BasicNode, ChangeMembers, LogIdOptionExt, RaftMetrics};
 use super::error::GroupError;
 use super::replica::{MAX_CAUGHT_UP_LAG, Replica};
 use super::types::TypeConfig;
+use crate::LogIndex;
 
 impl Replica {
     /// Changes the group's membership, and waits until the change is committed. Call this on the leader.
@@ -30,14 +31,14 @@ impl Replica {
     /// voter is lagging. After any other error, the change may still take effect.
     pub fn change_members(
         &self,
-        membership_log_index: u64,
+        membership_log_index: LogIndex,
         change: Change,
         deadline: Deadline,
     ) -> BoxFuture<'_, Result<(), GroupError>> {
         Box::pin(async move {
             let metrics = self.metrics();
             let membership_log_id = *metrics.membership_config.log_id();
-            if membership_log_id.index().unwrap_or(0) != membership_log_index {
+            if membership_log_id.index().unwrap_or(0) != membership_log_index.0 {
                 return Err(self.membership_error("it has changed since this request was planned"));
             }
 

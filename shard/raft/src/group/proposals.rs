@@ -28,6 +28,7 @@ use super::error::GroupError;
 use super::proposal_trace::ProposalTrace;
 use super::replica::Replica;
 use super::types::{Command, Raft, TypeConfig};
+use crate::LogIndex;
 use crate::metrics::{PROPOSAL_SECONDS, PROPOSALS, PROPOSALS_OK};
 
 /// Maximum number of pending proposals in one group, whether queued or submitted to Raft.
@@ -49,7 +50,7 @@ type CallerPermit = Arc<dyn Send + Sync>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppliedProposal {
     /// The log index of the command.
-    pub index: u64,
+    pub index: LogIndex,
     /// The state machine's result for the command.
     pub outcome: Bytes,
 }
@@ -140,7 +141,7 @@ impl Replica {
             let rejection = match result {
                 Ok(applied) => {
                     return Ok(AppliedProposal {
-                        index: applied.log_id.index,
+                        index: LogIndex(applied.log_id.index),
                         outcome: applied.response,
                     });
                 }

@@ -70,7 +70,7 @@ impl Replica {
         let state = self.status();
         // Without a leader, the commit index is unknown.
         state.leader?;
-        let lag = state.commit_index.saturating_sub(state.applied_index);
+        let lag = state.commit_index.entries_after(state.applied_index);
 
         let is_caught_up = lag <= MAX_CAUGHT_UP_LAG;
         let was_caught_up = self.inner.has_caught_up.fetch_or(is_caught_up, Ordering::Relaxed);

@@ -16,6 +16,7 @@ use prost::Message;
 use super::lease::Lease;
 use super::types::{Command, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::wire;
+use crate::LogIndex;
 use crate::log::damage::{Damage, DamageRegistry};
 use crate::metrics::{APPLIED_ENTRIES, APPLY_SECONDS, SNAPSHOTS};
 use crate::state_machine::{CommittedEntry, SnapshotChunks, StateMachine, StateMachineError};
@@ -121,7 +122,7 @@ impl StateMachineAdapter {
                 }
             };
             entries.push(CommittedEntry {
-                index: entry.log_id.index,
+                index: LogIndex(entry.log_id.index),
                 command,
             });
             responders.push(responder);

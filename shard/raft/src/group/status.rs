@@ -7,6 +7,7 @@ use openraft::{Instant, LogIdOptionExt, RaftMetrics, ServerState};
 
 use super::replica::Replica;
 use super::types::TypeConfig;
+use crate::LogIndex;
 
 /// An upper bound on how far the leader's log can extend beyond the last index that a connected replica has heard of.
 /// It is far more entries than a group can write between two heartbeats.
@@ -24,17 +25,17 @@ pub struct RaftStatus {
     /// The current leader, if this replica knows one.
     pub leader: Option<NodeId>,
     /// Index of the last entry in this replica's log, or 0 if the log is empty.
-    pub last_log_index: u64,
+    pub last_log_index: LogIndex,
     /// Index of the last entry that is known to be committed.
-    pub commit_index: u64,
+    pub commit_index: LogIndex,
     /// Index of the last entry that this replica has applied.
-    pub applied_index: u64,
+    pub applied_index: LogIndex,
     /// IDs of the voters, in ascending order.
     pub voters: Vec<NodeId>,
     /// IDs of the learners, in ascending order.
     pub learners: Vec<NodeId>,
     /// Log index of the latest membership that this replica knows.
-    pub membership_log_index: u64,
+    pub membership_log_index: LogIndex,
     /// Whether the latest membership is committed.
     pub is_membership_committed: bool,
     /// Whether the group is in joint consensus, which means that a change of voters is in progress or was interrupted.
@@ -62,19 +63,19 @@ impl RaftStatus {
             role,
             term: metrics.current_term,
             leader: metrics.current_leader,
-            last_log_index: metrics.last_log_index.unwrap_or(0),
-            commit_index,
-            applied_index: metrics.last_applied.index().unwrap_or(0),
+            last_log_index: LogIndex(metrics.last_log_index.unwrap_or(0)),
+            commit_index: LogIndex(commit_index),
+            applied_index: LogIndex(metrics.last_applied.index().unwrap_or(0)),
             voters: membership.voter_ids().collect(),
             learners: membership.non_write_voter_ids().collect(),
-            membership_log_index,
+            membership_log_index: LogIndex(membership_log_index),
             is_membership_committed: membership_log_index <= commit_index,
             is_joint_consensus: membership.get_joint_config().len() > 1,
         }
     }
 
     /// Returns the highest log index that this replica knows to exist.
-    pub(super) fn last_known_index(&self) -> u64 {
+    pub(super) fn last_known_index(&self) -> LogIndex {
         self.last_log_index.max(self.commit_index)
     }
 
@@ -82,9 +83,9 @@ impl RaftStatus {
     ///
     /// Always returns `false` if the replica has no leader or has not received anything yet, because such a replica can
     /// be arbitrarily far behind.
-    pub(super) fn is_implausible_index(&self, index: u64) -> bool {
-        let is_connected = self.leader.is_some() && self.commit_index > 0;
-        is_connected && index > self.last_known_index().saturating_add(MAX_UNKNOWN_LAG)
+    pub(super) fn is_implausible_index(&self, index: LogIndex) -> bool {
+        let is_connected = self.leader.is_some() && self.commit_index > LogIndex::ZERO;
+        is_connected && index.entries_after(self.last_known_index()) > MAX_UNKNOWN_LAG
     }
 }
 
@@ -103,14 +104,14 @@ impl Replica {
 
     /// Returns each other member with its match index, the last log index that it is known to have. The list is empty
     /// unless this replica is the leader.
-    pub fn follower_match_indexes(&self) -> Vec<(NodeId, u64)> {
+    pub fn follower_match_indexes(&self) -> Vec<(NodeId, LogIndex)> {
         let metrics = self.metrics();
         metrics
             .replication
             .iter()
             .flatten()
             .filter(|(id, _)| **id != metrics.id)
-            .map(|(id, matched_log_id)| (*id, matched_log_id.index().unwrap_or(0)))
+            .map(|(id, matched_log_id)| (*id, LogIndex(matched_log_id.index().unwrap_or(0))))
             .collect()
     }
 }
@@ -125,12 +126,12 @@ mod tests {
             role: Role::Follower,
             term: 1,
             leader,
-            last_log_index,
-            commit_index,
-            applied_index: 0,
+            last_log_index: LogIndex(last_log_index),
+            commit_index: LogIndex(commit_index),
+            applied_index: LogIndex::ZERO,
             voters: vec![1],
             learners: vec![],
-            membership_log_index: 0,
+            membership_log_index: LogIndex::ZERO,
             is_membership_committed: true,
             is_joint_consensus: false,
         }
@@ -139,18 +140,18 @@ mod tests {
     #[test]
     fn only_indexes_far_beyond_the_log_are_implausible() {
         let behind_commit_index = follower_state(Some(1), 40, 50);
-        assert_eq!(behind_commit_index.last_known_index(), 50);
-        assert!(!behind_commit_index.is_implausible_index(1_000_050));
-        assert!(behind_commit_index.is_implausible_index(1_000_051));
+        assert_eq!(behind_commit_index.last_known_index(), LogIndex(50));
+        assert!(!behind_commit_index.is_implausible_index(LogIndex(1_000_050)));
+        assert!(behind_commit_index.is_implausible_index(LogIndex(1_000_051)));
 
         let ahead_of_commit_index = follower_state(Some(1), 60, 50);
-        assert_eq!(ahead_of_commit_index.last_known_index(), 60);
-        assert!(ahead_of_commit_index.is_implausible_index(1 << 63));
+        assert_eq!(ahead_of_commit_index.last_known_index(), LogIndex(60));
+        assert!(ahead_of_commit_index.is_implausible_index(LogIndex(1 << 63)));
 
-        assert!(!follower_state(Some(1), u64::MAX, 50).is_implausible_index(u64::MAX));
+        assert!(!follower_state(Some(1), u64::MAX, 50).is_implausible_index(LogIndex::MAX));
 
         // A replica without a leader, or a new one, may be far behind.
-        assert!(!follower_state(None, 40, 50).is_implausible_index(1 << 63));
-        assert!(!follower_state(Some(1), 0, 0).is_implausible_index(5_000_000));
+        assert!(!follower_state(None, 40, 50).is_implausible_index(LogIndex(1 << 63)));
+        assert!(!follower_state(Some(1), 0, 0).is_implausible_index(LogIndex(5_000_000)));
     }
 }

@@ -9,6 +9,7 @@ use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_engine::images::{CompactionPermit, PreparedErasure};
 use omma_proto_internal::v1::{GetReadIndexRequest, SlotMove};
+use omma_raft::LogIndex;
 use omma_raft::group::error::group_name;
 use omma_raft::group::{Barrier, GroupError, Replica};
 use omma_raft::store::JOURNAL_BYTES;
@@ -125,7 +126,7 @@ impl Erasure<'_> {
     }
 
     /// Returns the applied index, or `None` if the replica is not running, has no leader, or is far behind.
-    async fn try_catch_up(&self, group: GroupId) -> Option<u64> {
+    async fn try_catch_up(&self, group: GroupId) -> Option<LogIndex> {
         let replica = self.replica(group).ok()?;
         let leader_id = replica.status().leader?;
         let barrier = if leader_id == self.cluster.node_id {
@@ -134,7 +135,7 @@ impl Erasure<'_> {
             let address = self.cluster.addresses.get(leader_id)?;
             let request = GetReadIndexRequest { group_id: group };
             let response = peers::get_read_index(&self.cluster.dialer, &address, request).await;
-            Barrier::AtLeast(response.ok()?.log_index)
+            Barrier::AtLeast(LogIndex(response.ok()?.log_index))
         };
         let deadline = Deadline::after(CATCH_UP_TIMEOUT);
         replica.read_barrier(barrier, deadline).await.ok()

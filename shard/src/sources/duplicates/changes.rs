@@ -14,6 +14,7 @@ use omma_engine::StateError;
 use omma_engine::images::ReadSnapshot;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DuplicateChange, GroupRequestHeader, UpsertMode, UpsertRecord};
+use omma_raft::LogIndex;
 use prost::Message;
 
 use crate::node::Node;
@@ -28,7 +29,7 @@ pub(crate) async fn apply_changes(
     request_id: &str,
     changes: Vec<DuplicateChange>,
     deadline: Deadline,
-) -> Result<u64, ApiError> {
+) -> Result<LogIndex, ApiError> {
     let changes = Arc::new(changes);
     let uid = header.collection_uid;
     loop {

@@ -9,13 +9,13 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
     ImageCommand, ImageOutcome, ImageRejection, StoredCollection, StoredOutcome, SubscriptionKey,
 };
+use omma_raft::LogIndex;
 use omma_raft::format::with_checksum;
 use omma_raft::store::StagedTable;
 use prost::Message;
@@ -48,7 +48,7 @@ pub(super) struct PendingChanges<'a> {
     /// The state of each slot in this group after the batch, such as whether the slot is writable.
     pub(super) slots: Arc<Slots>,
     /// Outcomes at or before this log index are past their retry window, and are treated as deleted.
-    pub(super) last_expired_log_index: u64,
+    pub(super) last_expired_log_index: LogIndex,
     /// Approximate size in bytes of the data that the batch removes.
     pub(super) removed_bytes: u64,
 }
@@ -62,13 +62,13 @@ impl<'a> PendingChanges<'a> {
             index_changes: BTreeMap::new(),
             subscriptions: HashSet::new(),
             slots: data.slots(),
-            last_expired_log_index: data.last_expired_log_index.load(Ordering::Relaxed),
+            last_expired_log_index: data.last_expired_log_index(),
             removed_bytes: 0,
         }
     }
 
     /// Decodes and executes the command at `log_index`, and returns its encoded outcome.
-    pub(super) fn execute_command(&mut self, log_index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
+    pub(super) fn execute_command(&mut self, log_index: LogIndex, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand {
             collection_uid,
             request_id,
@@ -97,7 +97,7 @@ impl<'a> PendingChanges<'a> {
     fn execute_once(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         request_id: String,
         request_scope: u64,
         operation: Command,
@@ -145,7 +145,7 @@ impl<'a> PendingChanges<'a> {
         let encoded = Bytes::from(outcome.encode_to_vec());
         if should_store_outcome(&outcome, request_scope) {
             let new_outcome = StoredOutcome {
-                log_index,
+                log_index: log_index.0,
                 collection_uid: uid,
                 request_id,
                 request_scope,
@@ -166,7 +166,7 @@ impl<'a> PendingChanges<'a> {
     fn execute_remaining(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         operation: Command,
         earlier_outcomes: &[StoredOutcome],
         known_effects: &[Option<retry::Effect>],
@@ -193,7 +193,7 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Executes an operation without checking for retries.
-    fn execute(&mut self, uid: u64, log_index: u64, operation: Command) -> Result<ImageOutcome, StateError> {
+    fn execute(&mut self, uid: u64, log_index: LogIndex, operation: Command) -> Result<ImageOutcome, StateError> {
         match operation {
             Command::Upsert(upsert) => self.upsert(uid, log_index, upsert),
             Command::SetFields(set) => self.set_fields(uid, log_index, set),
@@ -207,10 +207,12 @@ impl<'a> PendingChanges<'a> {
             Command::DeleteEvents(delete) => self.delete_events(uid, delete),
             Command::ImportEvents(import) => self.import_events(uid, import),
             Command::ForgetOutcomes(forget) => {
-                self.last_expired_log_index = self.last_expired_log_index.max(forget.until_index.min(log_index));
+                self.last_expired_log_index = self
+                    .last_expired_log_index
+                    .max(LogIndex(forget.until_index).min(log_index));
                 self.staged.batch.insert(
                     keys::LAST_EXPIRED_LOG_INDEX,
-                    with_checksum(&self.last_expired_log_index.to_be_bytes()),
+                    with_checksum(&self.last_expired_log_index.0.to_be_bytes()),
                 );
                 Ok(ImageOutcome::default())
             }

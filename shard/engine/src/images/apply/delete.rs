@@ -5,6 +5,7 @@
 use omma_cluster::slot::slot_of;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema};
+use omma_raft::LogIndex;
 
 use super::changes::PendingChanges;
 use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};
@@ -20,7 +21,7 @@ impl PendingChanges<'_> {
     pub(super) fn delete(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         delete: DeleteRecords,
     ) -> Result<ImageOutcome, StateError> {
         if delete.ids.len() > MAX_RECORDS_PER_COMMAND {
@@ -89,7 +90,12 @@ impl PendingChanges<'_> {
 impl CollectionWriter<'_, '_> {
     /// Deletes the image at `position` of the command, and returns `Updated` if there was one. Leaves a tombstone if
     /// anything must be remembered.
-    fn delete(&mut self, log_index: u64, delete: &DeleteRecords, position: usize) -> Result<WriteEffect, StateError> {
+    fn delete(
+        &mut self,
+        log_index: LogIndex,
+        delete: &DeleteRecords,
+        position: usize,
+    ) -> Result<WriteEffect, StateError> {
         let id = &delete.ids[position];
         let requested_version = delete.external_versions.get(id).copied();
         if self.images().is_stale(id, requested_version)? {

@@ -12,6 +12,7 @@ use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{
     ComputedValue, ImageOutcome, ImageRejection, SetFields, StoredSchema, UpsertMode, UpsertRecord,
 };
+use omma_raft::LogIndex;
 use omma_raft::broken;
 
 use super::changes::PendingChanges;
@@ -105,7 +106,7 @@ impl PendingChanges<'_> {
     pub(super) fn set_fields(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         command: SetFields,
     ) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();

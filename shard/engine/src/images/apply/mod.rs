@@ -24,6 +24,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use omma_proto_internal::v1::{ChangedDocuments, DigestAtIndex};
+use omma_raft::LogIndex;
 use omma_raft::format::{message_with_checksum, with_checksum};
 use omma_raft::state_machine::CommittedEntry;
 
@@ -62,7 +63,7 @@ pub(super) fn apply(
         if digest_history::is_digest_index(entry.index) {
             let digest = digest::to_bytes(data.collections.digest(&changes.collections));
             digests.push(DigestAtIndex {
-                applied_index: entry.index,
+                applied_index: entry.index.0,
                 digest,
             });
         }
@@ -78,7 +79,7 @@ pub(super) fn apply(
 fn commit(
     data: &ReplicaData,
     changes: PendingChanges<'_>,
-    applied_index: u64,
+    applied_index: LogIndex,
     raft_state: &Bytes,
 ) -> Result<(), StateError> {
     let PendingChanges {
@@ -115,7 +116,7 @@ fn commit(
         }
     }
     batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
-    batch.insert(keys::APPLIED_INDEX, with_checksum(&applied_index.to_be_bytes()));
+    batch.insert(keys::APPLIED_INDEX, with_checksum(&applied_index.0.to_be_bytes()));
 
     // Note which subscriptions (saved queries that report new matching images) had their events changed by this batch.
     data.recent_events.lock().record(applied_index, subscriptions);
@@ -129,7 +130,7 @@ fn commit(
     })?;
     // Outcomes are stored so that retries can be recognized. Those up to this log index have now expired.
     data.last_expired_log_index
-        .store(last_expired_log_index, Ordering::Relaxed);
+        .store(last_expired_log_index.0, Ordering::Relaxed);
     Ok(())
 }
 

@@ -11,6 +11,7 @@ use omma_cluster::slot::slot_of;
 use omma_proto_internal::v1::{
     AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, ResetSlots, SlotState, StoredOutcome,
 };
+use omma_raft::LogIndex;
 use omma_raft::format::message_with_checksum;
 
 use super::changes::PendingChanges;
@@ -35,7 +36,7 @@ impl PendingChanges<'_> {
     }
 
     /// Advances a slot move by one step, or rejects the step if it is out of order.
-    pub(super) fn advance_slot_move(&mut self, index: u64, step: &AdvanceSlotMove) -> ImageOutcome {
+    pub(super) fn advance_slot_move(&mut self, index: LogIndex, step: &AdvanceSlotMove) -> ImageOutcome {
         match self.change_slots(|slots| slots.apply_step(index, step)) {
             Some(()) => ImageOutcome::default(),
             None => rejection_outcome(ImageRejection::OutOfOrder),
@@ -43,7 +44,7 @@ impl PendingChanges<'_> {
     }
 
     /// Cancels the current slot move, and sets which slots this group serves.
-    pub(super) fn reset_slots(&mut self, index: u64, reset: &ResetSlots) -> ImageOutcome {
+    pub(super) fn reset_slots(&mut self, index: LogIndex, reset: &ResetSlots) -> ImageOutcome {
         match self.change_slots(|slots| slots.reset(index, reset)) {
             Some(()) => ImageOutcome::default(),
             None => rejection_outcome(ImageRejection::OutOfOrder),
@@ -54,7 +55,7 @@ impl PendingChanges<'_> {
     pub(super) fn import_moved_records(
         &mut self,
         uid: u64,
-        index: u64,
+        index: LogIndex,
         import: ImportRecords,
     ) -> Result<ImageOutcome, StateError> {
         let ImportRecords {
@@ -124,7 +125,7 @@ impl PendingChanges<'_> {
     }
 
     /// Stores request outcomes from the source group, so that retries are still recognized after the move.
-    fn import_outcomes(&mut self, index: u64, imported_outcomes: Vec<StoredOutcome>) -> Result<(), StateError> {
+    fn import_outcomes(&mut self, index: LogIndex, imported_outcomes: Vec<StoredOutcome>) -> Result<(), StateError> {
         // An outcome is keyed by log index and position. Number the imported outcomes from 1, because position 0 marks
         // the outcome of a request that this group executed itself.
         for (position, outcome) in (1..).zip(imported_outcomes) {
@@ -134,7 +135,7 @@ impl PendingChanges<'_> {
                 .all(|existing| existing.fingerprint != outcome.fingerprint)
             {
                 let outcome = StoredOutcome {
-                    log_index: index,
+                    log_index: index.0,
                     position,
                     ..outcome
                 };

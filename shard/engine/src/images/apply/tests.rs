@@ -13,6 +13,7 @@ use omma_proto_internal::v1::{
     AttributeLimits, DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRejection, StoredValue, UpsertMode,
     UpsertRecord, UpsertRecords,
 };
+use omma_raft::LogIndex;
 use omma_raft::store::Store;
 use prost::Message;
 
@@ -76,7 +77,7 @@ fn delete(ids: &[&str]) -> Bytes {
 
 /// Executes an encoded command at log `index`, and decodes its outcome.
 fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOutcome {
-    ImageOutcome::decode(changes.execute_command(index, command).unwrap()).unwrap()
+    ImageOutcome::decode(changes.execute_command(LogIndex(index), command).unwrap()).unwrap()
 }
 
 #[test]
@@ -117,7 +118,7 @@ fn the_same_content_replaces_an_image_only_when_reencoding() {
     let Document { doc, values, .. } = stored(&mut changes, "a");
     assert_eq!(
         (keys::log_index_of(doc), &values[&FIRST]),
-        (3, &embedding_value(&[-1.0, 0.0]))
+        (LogIndex(3), &embedding_value(&[-1.0, 0.0]))
     );
     assert_eq!(changes.collections[&1].image_count, 1);
 }
@@ -305,7 +306,7 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         value,
     });
     let next = PreparedBatch {
-        applied_index: 1,
+        applied_index: LogIndex(1),
         slots,
         batch: staged.batch,
         removed_bytes,

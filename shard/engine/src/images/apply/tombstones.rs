@@ -3,6 +3,7 @@
 
 use omma_cluster::slot::slot_of;
 use omma_proto_internal::v1::{AbsentImage, DeleteRecords, ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
+use omma_raft::LogIndex;
 
 use super::changes::PendingChanges;
 use super::writer::CollectionWriter;
@@ -17,7 +18,7 @@ impl PendingChanges<'_> {
     pub(super) fn expire_tombstones(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         command: ExpireTombstones,
     ) -> Result<ImageOutcome, StateError> {
         let collection_exists = self.is_dropped(uid) == Some(false);

@@ -24,6 +24,7 @@ use omma_proto_internal::v1::{
     AttributeLimits, EventPosition, ImageOutcome, ImageRejection, KeptEntries, RecordDetails, RecordProblem,
     StoredEvent, StoredField, StoredRecord, StoredSchema, UpsertMode, UpsertRecord, UpsertRecords,
 };
+use omma_raft::LogIndex;
 
 use super::changes::PendingChanges;
 use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};
@@ -41,7 +42,7 @@ impl PendingChanges<'_> {
     pub(super) fn upsert(
         &mut self,
         uid: u64,
-        log_index: u64,
+        log_index: LogIndex,
         upsert: UpsertRecords,
     ) -> Result<ImageOutcome, StateError> {
         let kept_entries = upsert.kept_entries();

@@ -16,6 +16,7 @@ use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_index::attributes::AttributeIndex;
 use omma_proto_internal::v1::{StoredRecord, StoredValue};
+use omma_raft::LogIndex;
 use omma_raft::store::{Table, TableView};
 use parking_lot::RwLockReadGuard;
 use prost::Message;
@@ -56,7 +57,7 @@ pub(in crate::images) enum IndexChange {
 /// The updates of one batch that have not been applied to the attribute index yet.
 pub(in crate::images) struct DeferredBatch {
     /// The last log index of the batch.
-    applied_index: u64,
+    applied_index: LogIndex,
     changes: Vec<IndexChange>,
     /// A snapshot of the table after the batch. Present only if the batch drops a field, in which case
     /// [`Self::client_attributes_to_reindex`] reads it.
@@ -69,7 +70,7 @@ impl Indexes {
     /// Returns `true` if the whole queue is cheap to apply, and `false` if any queued update drops a field.
     pub(in crate::images) fn enqueue_updates(
         &self,
-        applied_index: u64,
+        applied_index: LogIndex,
         changes: Vec<IndexChange>,
         table: &Table,
     ) -> bool {
@@ -118,7 +119,7 @@ impl Indexes {
     }
 
     /// Whether any update up to log index `applied_index` is still queued.
-    pub(in crate::images) fn has_deferred_updates(&self, applied_index: u64) -> bool {
+    pub(in crate::images) fn has_deferred_updates(&self, applied_index: LogIndex) -> bool {
         self.deferred
             .lock()
             .front()
@@ -131,7 +132,7 @@ impl Indexes {
     pub(in crate::images) fn apply_deferred(
         &self,
         attributes: &mut AttributeIndex,
-        applied_index: u64,
+        applied_index: LogIndex,
     ) -> Result<(), StateError> {
         let pop_next = || {
             self.deferred
@@ -154,7 +155,10 @@ impl Indexes {
 
     /// Applies the queued updates up to log index `applied_index`, unless the attribute index is locked. Returns
     /// whether the index is now up to date.
-    pub(in crate::images) fn try_apply_deferred_index_updates(&self, applied_index: u64) -> Result<bool, StateError> {
+    pub(in crate::images) fn try_apply_deferred_index_updates(
+        &self,
+        applied_index: LogIndex,
+    ) -> Result<bool, StateError> {
         if !self.has_deferred_updates(applied_index) {
             return Ok(true);
         }
@@ -169,7 +173,7 @@ impl Indexes {
     /// up to `applied_index` must already be visible to reads.
     pub(in crate::images) fn attributes_as_of(
         &self,
-        applied_index: u64,
+        applied_index: LogIndex,
     ) -> Result<RwLockReadGuard<'_, AttributeIndex>, StateError> {
         if self.has_deferred_updates(applied_index) {
             self.apply_deferred(&mut self.attributes.write(), applied_index)?;

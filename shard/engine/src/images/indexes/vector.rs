@@ -17,6 +17,7 @@ use omma_cluster::embeddings::Embeddings;
 use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, LiveIndex};
+use omma_raft::LogIndex;
 use omma_raft::store::TableView;
 use parking_lot::RwLock;
 
@@ -38,7 +39,7 @@ pub(in crate::images) struct VectorIndex {
     pub(in crate::images) index: LiveIndex,
     later_versions: RwLock<LaterVersions>,
     /// For each retired version, the log index from which it is no longer visible.
-    retired: RwLock<HashMap<Version, u64>>,
+    retired: RwLock<HashMap<Version, LogIndex>>,
 }
 
 impl VectorIndex {
@@ -67,7 +68,7 @@ impl VectorIndex {
     }
 
     /// Hides a value from the snapshots at log `index` and later.
-    pub(in crate::images) fn retire(&self, version: Version, index: u64) {
+    pub(in crate::images) fn retire(&self, version: Version, index: LogIndex) {
         self.retired.write().insert(version, index);
     }
 
@@ -86,7 +87,7 @@ impl VectorIndex {
     ///
     /// The index forgets values that it has removed, so this also returns `true` for them. The caller must therefore
     /// check that the table still has the value.
-    pub(in crate::images) fn is_visible(&self, version: Version, applied_index: u64) -> bool {
+    pub(in crate::images) fn is_visible(&self, version: Version, applied_index: LogIndex) -> bool {
         keys::log_index_of(version) <= applied_index
             && self
                 .retired

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use omma_raft::LogIndex;
 use omma_raft::disk_space::DiskFull;
 use omma_raft::format::with_checksum;
 use omma_raft::store::StoreError;
@@ -41,7 +42,7 @@ impl Drop for CompactionPermit {
 
 /// The applied index that the maintenance thread last saw, and when it first saw it. Used to detect an idle group.
 pub(super) struct LastApplied {
-    pub(super) index: u64,
+    pub(super) index: LogIndex,
     pub(super) time: Instant,
 }
 

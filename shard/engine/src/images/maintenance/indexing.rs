@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::FieldId;
 use omma_index::{MaintenanceContext, attributes};
+use omma_raft::LogIndex;
 use omma_raft::store::{Batch, Value};
 use parking_lot::Mutex;
 use rand::seq::SliceRandom;
@@ -281,7 +282,8 @@ impl ObsoleteEntries {
 
         let uid = collection.uid;
         let vectors = collection.vectors.read().clone();
-        let change_lists = table.range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX));
+        let change_lists =
+            table.range(keys::changed_documents(uid, LogIndex::ZERO)..=keys::changed_documents(uid, LogIndex::MAX));
         let mut table_keys = change_lists
             .map(|entry| Ok(entry?.0))
             .collect::<Result<Vec<_>, StateError>>()?;

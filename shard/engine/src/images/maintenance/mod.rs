@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::GroupId;
 use omma_index::{LiveIndex, MaintenanceContext, attributes};
+use omma_raft::LogIndex;
 use parking_lot::{Mutex, MutexGuard};
 
 pub use self::compaction::CompactionPermit;
@@ -107,10 +108,10 @@ fn run(replica: &Arc<Replica>, stop_receiver: mpsc::Receiver<()>, erasure_reques
         next_optimization_check: Instant::now(),
         last_memory_release: Instant::now(),
         blocked_work: HashSet::new(),
-        outcomes_removed_through: 0,
+        outcomes_removed_through: LogIndex::ZERO,
         next_layout_checkpoint: Instant::now(),
         last_applied: LastApplied {
-            index: 0,
+            index: LogIndex::ZERO,
             time: Instant::now(),
         },
     };
@@ -155,7 +156,7 @@ struct MaintenanceState {
     /// The kinds of work that are waiting for disk space or memory.
     blocked_work: HashSet<&'static str>,
     /// The log index up to which all expired request outcomes have been removed.
-    outcomes_removed_through: u64,
+    outcomes_removed_through: LogIndex,
     /// The earliest time for the next layout checkpoint. See [`LAYOUT_CHECKPOINT_WAIT_RATIO`].
     next_layout_checkpoint: Instant,
     last_applied: LastApplied,

@@ -3,9 +3,8 @@
 //! An *outcome* is the result of a command, which is stored so that a retry gets the same response. A replicated
 //! command first marks old outcomes as *forgotten*, and each replica then deletes them here.
 
-use std::sync::atomic::Ordering;
-
 use omma_proto_internal::v1::StoredOutcome;
+use omma_raft::LogIndex;
 use omma_raft::store::Batch;
 
 use crate::error::StateError;
@@ -21,16 +20,16 @@ const BATCH_SIZE: usize = 256;
 ///
 /// `removed_through` is the log index up to which all outcomes have been removed, and is advanced by this call.
 /// Scanning from the start instead would have to skip the tombstones of all earlier removals.
-pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) -> Result<bool, StateError> {
+pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut LogIndex) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
-    let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+    let last_expired_log_index = data.last_expired_log_index();
     let expired: Vec<_> = outcomes_between(&data.table, *removed_through, last_expired_log_index)
         .take(BATCH_SIZE)
         .collect::<Result<_, _>>()?;
 
     let mut batch = Batch::default();
     for outcome in &expired {
-        batch.remove(keys::outcome(outcome.log_index, outcome.position));
+        batch.remove(keys::outcome(LogIndex(outcome.log_index), outcome.position));
         // A second table entry maps the request ID, within its namespace (`scope`), to the request's outcomes. Keep
         // that entry if the request also has a newer outcome that is not forgotten.
         let scope = scope_of(outcome);
@@ -49,7 +48,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
     // again. A smaller batch has removed everything up to `last_expired_log_index`.
     *removed_through = expired
         .get(BATCH_SIZE - 1)
-        .map_or(last_expired_log_index, |last| last.log_index - 1);
+        .map_or(last_expired_log_index, |last| LogIndex(last.log_index - 1));
     Ok(expired.len() == BATCH_SIZE)
 }
 

@@ -6,10 +6,9 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use std::sync::atomic::Ordering;
-
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecord, UpsertRecords};
+use omma_raft::LogIndex;
 
 use crate::error::StateError;
 use crate::images::apply::{command, retry};
@@ -26,7 +25,7 @@ pub struct EarlierAttempts {
     /// written) are set.
     pub outcome: ImageOutcome,
     /// The log index from which reads see the effects of all earlier attempts.
-    pub index: u64,
+    pub index: LogIndex,
 }
 
 impl ImageState {
@@ -53,7 +52,7 @@ impl ImageState {
         let data = self.data();
         let scope = outcomes::scope(request_scope, uid);
         let table = data.table.snapshot_view();
-        let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+        let last_expired_log_index = data.last_expired_log_index();
         let earlier_outcomes = outcomes::find_by_request(&table, last_expired_log_index, scope, request_id)?;
 
         let earlier_uids = earlier_outcomes.into_iter().map(|outcome| outcome.collection_uid);
@@ -78,13 +77,14 @@ impl ImageState {
         // after taking the table snapshot guarantees that the snapshot has every outcome above it.
         let applied_index = data.applied_index();
         let table = data.table.snapshot_view();
-        let last_expired_log_index = data.last_expired_log_index.load(Ordering::Relaxed);
+        let last_expired_log_index = data.last_expired_log_index();
         let mut earlier_outcomes = outcomes::find_by_request(&table, last_expired_log_index, scope, request_id)?;
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| data.collections.get(uid).is_some_and(|collection| collection.dropped);
-        earlier_outcomes.retain(|outcome| outcome.log_index <= applied_index && !is_dropped(outcome.collection_uid));
-        let Some(index) = earlier_outcomes.iter().map(|outcome| outcome.log_index).max() else {
+        earlier_outcomes
+            .retain(|outcome| LogIndex(outcome.log_index) <= applied_index && !is_dropped(outcome.collection_uid));
+        let Some(index) = earlier_outcomes.iter().map(|outcome| LogIndex(outcome.log_index)).max() else {
             return Ok(EarlierAttempts::default());
         };
 

@@ -9,6 +9,7 @@
 use omma_proto_internal::v1::{
     DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
+use omma_raft::LogIndex;
 use omma_raft::store::TableView;
 
 use crate::error::StateError;
@@ -108,7 +109,7 @@ impl ImageState {
     }
 
     /// Lists the subscriptions that may have received events after the Raft log entry `index`. Uses only memory.
-    pub fn poll_events(&self, index: u64) -> PollEventsResponse {
+    pub fn poll_events(&self, index: LogIndex) -> PollEventsResponse {
         let data = self.data();
         let applied_index = data.applied_index();
         data.recent_events.lock().poll_after(index, applied_index)

@@ -12,6 +12,7 @@ use omma_index::attributes::Selection;
 use omma_index::{AllowList, SearchOptions};
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::GroupHit;
+use omma_raft::LogIndex;
 use omma_raft::store::Table;
 
 use super::neighbors::{KnnQuery, SearchScope, best_embedding_score};
@@ -36,7 +37,7 @@ pub struct RecallSample {
     /// The hits that were returned.
     pub hits: Vec<GroupHit>,
     /// The search saw at least all log entries up to this index.
-    pub applied_index: u64,
+    pub applied_index: LogIndex,
 }
 
 /// The recall of one query, as the ratio `found / expected`.

@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 
 use omma_common::ids::GroupId;
 use omma_proto_internal::v1::{StoredCollection, StoredSlots};
+use omma_raft::LogIndex;
 use omma_raft::format::{read_message, read_u64, with_checksum};
 use omma_raft::store::{Batch, Store, Table, TableView};
 use parking_lot::Mutex;
@@ -60,7 +61,7 @@ pub(in crate::images) struct ReplicaData {
 
 /// The state as of the last published batch.
 pub(super) struct PublishedState {
-    pub(super) applied_index: u64,
+    pub(super) applied_index: LogIndex,
     /// Which hash slots of image IDs this group serves, and which of them resharding is moving.
     pub(super) slots: Arc<Slots>,
     /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
@@ -77,6 +78,11 @@ pub(super) struct RetiredValues {
 }
 
 impl ReplicaData {
+    /// Returns the log index up to which the outcomes of requests have expired.
+    pub(in crate::images) fn last_expired_log_index(&self) -> LogIndex {
+        LogIndex(self.last_expired_log_index.load(Ordering::Relaxed))
+    }
+
     /// Opens or creates a generation, and recovers the indexes of its collections. Uses `preloaded` checkpoints if
     /// possible.
     pub(super) fn open(
@@ -89,7 +95,7 @@ impl ReplicaData {
         let table = state_table(store, group, generation)?;
         let applied_index = table
             .get(keys::APPLIED_INDEX)?
-            .map_or(Ok(0), |value| read_u64("index", &value))?;
+            .map_or(Ok(LogIndex::ZERO), |value| read_u64("index", &value).map(LogIndex))?;
         let slots = table
             .get(keys::SLOTS)?
             .map_or(Ok(StoredSlots::default()), |value| read_message("slots", &value))?;
@@ -116,7 +122,7 @@ impl ReplicaData {
             cache: config.record_cache.new_namespace(),
             removed_bytes: AtomicU64::new(removed_bytes),
             removal_count: AtomicU64::new(0),
-            last_expired_log_index: AtomicU64::new(outcomes::initialize(&table)?),
+            last_expired_log_index: AtomicU64::new(outcomes::initialize(&table)?.0),
             table,
         };
 

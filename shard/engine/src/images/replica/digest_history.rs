@@ -6,6 +6,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use omma_proto_internal::v1::DigestAtIndex;
+use omma_raft::LogIndex;
 
 /// A replica records its digest at every log index that is a multiple of this interval.
 const DIGEST_INTERVAL: u64 = 64;
@@ -14,8 +15,8 @@ const DIGEST_INTERVAL: u64 = 64;
 const HISTORY_LENGTH: usize = 64;
 
 /// Whether replicas keep their digest at `index`.
-pub(in crate::images) fn is_digest_index(index: u64) -> bool {
-    index.is_multiple_of(DIGEST_INTERVAL)
+pub(in crate::images) fn is_digest_index(index: LogIndex) -> bool {
+    index.0.is_multiple_of(DIGEST_INTERVAL)
 }
 
 /// The most recent digests of a replica, oldest first.
@@ -33,20 +34,23 @@ impl DigestHistory {
 /// Compares two replicas at the latest log index for which both have a digest.
 ///
 /// Returns that index and whether the digests are equal, or `None` if the histories have no index in common.
-pub fn compare(ours: &[DigestAtIndex], theirs: &[DigestAtIndex]) -> Option<(u64, bool)> {
+pub fn compare(ours: &[DigestAtIndex], theirs: &[DigestAtIndex]) -> Option<(LogIndex, bool)> {
     let their_digest_at = |index: u64| theirs.iter().find(|entry| entry.applied_index == index);
     let (our_entry, their_entry) = ours
         .iter()
         .filter_map(|entry| Some((entry, their_digest_at(entry.applied_index)?)))
         .max_by_key(|(entry, _)| entry.applied_index)?;
-    Some((our_entry.applied_index, our_entry.digest == their_entry.digest))
+    Some((
+        LogIndex(our_entry.applied_index),
+        our_entry.digest == their_entry.digest,
+    ))
 }
 
 /// Returns the latest log index at which this replica has diverged, if any.
 ///
 /// A replica has diverged if a majority of the group's members agree on a digest that differs from its own. `theirs`
 /// holds the history of each other replica that responded.
-pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], member_count: usize) -> Option<u64> {
+pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], member_count: usize) -> Option<LogIndex> {
     let has_diverged = |our_entry: &&DigestAtIndex| {
         let mut votes: HashMap<&[u8], usize> = HashMap::new();
         let differs = |their_entry: &&DigestAtIndex| {
@@ -57,7 +61,9 @@ pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], member
         }
         votes.into_values().any(|agreeing| agreeing * 2 > member_count)
     };
-    ours.iter().rfind(has_diverged).map(|our_entry| our_entry.applied_index)
+    ours.iter()
+        .rfind(has_diverged)
+        .map(|our_entry| LogIndex(our_entry.applied_index))
 }
 
 #[cfg(test)]
@@ -76,13 +82,13 @@ mod tests {
         let ours = [digest_at(64, 1), digest_at(128, 2), digest_at(150, 3)];
         assert_eq!(
             compare(&ours, &[digest_at(64, 1), digest_at(128, 2), digest_at(149, 9)]),
-            Some((128, true))
+            Some((LogIndex(128), true))
         );
         assert_eq!(
             compare(&ours, &[digest_at(64, 1), digest_at(128, 9)]),
-            Some((128, false))
+            Some((LogIndex(128), false))
         );
-        assert_eq!(compare(&ours, &[digest_at(150, 3)]), Some((150, true)));
+        assert_eq!(compare(&ours, &[digest_at(150, 3)]), Some((LogIndex(150), true)));
         assert_eq!(compare(&ours, &[digest_at(149, 3)]), None);
         assert_eq!(compare(&ours, &[]), None);
     }
@@ -92,7 +98,10 @@ mod tests {
         let ours = [digest_at(64, 1), digest_at(128, 2)];
         let same = vec![digest_at(64, 1), digest_at(128, 2)];
         let other = vec![digest_at(64, 1), digest_at(128, 9)];
-        assert_eq!(diverged_at(&ours, &[other.clone(), other.clone()], 3), Some(128));
+        assert_eq!(
+            diverged_at(&ours, &[other.clone(), other.clone()], 3),
+            Some(LogIndex(128))
+        );
         assert_eq!(
             diverged_at(&ours, &[other.clone(), same], 3),
             None,

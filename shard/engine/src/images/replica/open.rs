@@ -14,6 +14,7 @@ use omma_common::ids::FieldId;
 use omma_index::MaintenanceContext;
 use omma_index::attributes::AttributeIndex;
 use omma_proto_internal::v1::{ChangedDocuments, StoredCollection, StoredValue};
+use omma_raft::LogIndex;
 use omma_raft::format::{damaged, read_message, read_u64};
 use omma_raft::store::TableView;
 
@@ -179,7 +180,7 @@ fn catch_up_attributes(images: &DocumentReader<TableView>, index: &mut Attribute
     let mut change_count = 0;
     for entry in images
         .table
-        .range(keys::changed_documents(uid, 0)..=keys::changed_documents(uid, u64::MAX))
+        .range(keys::changed_documents(uid, LogIndex::ZERO)..=keys::changed_documents(uid, LogIndex::MAX))
     {
         let changed: ChangedDocuments = read_message("changed documents", &entry?.1)?;
         change_count += (changed.updated.len() + changed.removed.len()) as u64;

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use omma_common::ids::FieldId;
 use omma_index::attributes::AttributeIndex;
 use omma_proto_internal::v1::StoredCollection;
+use omma_raft::LogIndex;
 use omma_raft::store::{Batch, TableView};
 use parking_lot::RwLockWriteGuard;
 
@@ -35,7 +36,7 @@ const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consistent view of one collection at one applied index.
 pub(in crate::images) struct CollectionView {
-    pub(in crate::images) applied_index: u64,
+    pub(in crate::images) applied_index: LogIndex,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) table: TableView,
     /// Has no schema if this group has never seen the collection.
@@ -50,7 +51,7 @@ pub(in crate::images) struct CollectionView {
 
 /// The effects of a batch of log entries, ready to be published.
 pub(in crate::images) struct PreparedBatch {
-    pub(in crate::images) applied_index: u64,
+    pub(in crate::images) applied_index: LogIndex,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) batch: Batch,
     /// Approximate size in bytes of the data that the batch removes.
@@ -68,7 +69,7 @@ impl ReplicaData {
     }
 
     /// The log index of the last published entry.
-    pub(in crate::images) fn applied_index(&self) -> u64 {
+    pub(in crate::images) fn applied_index(&self) -> LogIndex {
         self.published.lock().applied_index
     }
 
@@ -224,7 +225,7 @@ impl ReplicaData {
         indexes: &Indexes,
         stored_collection: &StoredCollection,
         changes: &[IndexChange],
-        applied_index: u64,
+        applied_index: LogIndex,
         retired: &mut Vec<(Weak<VectorIndex>, ValueKey)>,
     ) -> Result<(), StateError> {
         for change in changes {

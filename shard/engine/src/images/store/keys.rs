@@ -28,6 +28,7 @@
 
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::EventPosition;
+use omma_raft::LogIndex;
 use omma_raft::format::{damaged, read_u64};
 
 use crate::error::StateError;
@@ -49,14 +50,14 @@ const POSITION_BITS: u32 = 12;
 const HEADER_BYTES: usize = 1 + size_of::<u64>();
 
 /// The version of the record at `position` of the command at log `index`.
-pub(in crate::images) fn version(index: u64, position: usize) -> Version {
+pub(in crate::images) fn version(index: LogIndex, position: usize) -> Version {
     assert!(position < MAX_RECORDS_PER_COMMAND);
-    (index << POSITION_BITS) | position as u64
+    (index.0 << POSITION_BITS) | position as u64
 }
 
 /// The log index of the command that wrote a version.
-pub(in crate::images) fn log_index_of(version: Version) -> u64 {
-    version >> POSITION_BITS
+pub(in crate::images) fn log_index_of(version: Version) -> LogIndex {
+    LogIndex(version >> POSITION_BITS)
 }
 
 /// Key of the Raft layer's state.
@@ -165,8 +166,8 @@ pub(in crate::images) fn tombstone(uid: u64, field: FieldId, version: Version) -
 }
 
 /// Key of the list of documents that were updated or removed by the batch that ends at log `index`.
-pub(in crate::images) fn changed_documents(uid: u64, index: u64) -> Vec<u8> {
-    build_key(b'n', uid, &index.to_be_bytes())
+pub(in crate::images) fn changed_documents(uid: u64, index: LogIndex) -> Vec<u8> {
+    build_key(b'n', uid, &index.0.to_be_bytes())
 }
 
 /// Key that marks a dropped field whose values have not all been removed yet.
@@ -184,11 +185,11 @@ pub(in crate::images) fn decode_dropped_field(table_key: &[u8]) -> Result<(u64, 
 
 /// Key of the request outcome that the command at log `index` stored. A slot move imports many outcomes with one
 /// command, and `position` tells them apart. It is 0 for all other outcomes.
-pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
+pub(in crate::images) fn outcome(index: LogIndex, position: u32) -> Vec<u8> {
     if position == 0 {
-        build_key(b'q', index, &[])
+        build_key(b'q', index.0, &[])
     } else {
-        build_key(b'q', index, &position.to_be_bytes())
+        build_key(b'q', index.0, &position.to_be_bytes())
     }
 }
 
@@ -256,9 +257,9 @@ mod tests {
 
     #[test]
     fn versions_and_record_keys_sort_in_log_order() {
-        assert!(version(7, 4095) < version(8, 0));
-        assert_eq!(log_index_of(version(8, 4095)), 8);
-        assert!(record(1, version(1, 0)) < record(1, version(256, 0)));
+        assert!(version(LogIndex(7), 4095) < version(LogIndex(8), 0));
+        assert_eq!(log_index_of(version(LogIndex(8), 4095)), LogIndex(8));
+        assert!(record(1, version(LogIndex(1), 0)) < record(1, version(LogIndex(256), 0)));
         assert_eq!(trailing_u64(&record(3, 77)).unwrap(), 77);
     }
 }

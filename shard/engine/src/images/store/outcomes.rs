@@ -6,6 +6,7 @@
 //! the same log index, even though each one deletes it from its key-value table at a different time.
 
 use omma_proto_internal::v1::StoredOutcome;
+use omma_raft::LogIndex;
 use omma_raft::broken;
 use omma_raft::format::{damaged, message_with_checksum, read_message, read_payload, read_u64, with_checksum};
 use omma_raft::store::{Batch, Lookup, Table, TableView};
@@ -33,7 +34,7 @@ pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
 /// A request can have several outcomes, for example if it was split across groups that resharding has since merged.
 pub(in crate::images) fn find_by_request(
     table: &impl Lookup,
-    last_expired_log_index: u64,
+    last_expired_log_index: LogIndex,
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
@@ -50,7 +51,7 @@ pub(in crate::images) fn find_by_request(
     for location in locations {
         // The high 64 bits are the outcome's log index, and the low 64 bits are its position within that log entry.
         let location = u128::from_be_bytes(*location);
-        let index = (location >> 64) as u64;
+        let index = LogIndex((location >> 64) as u64);
         let position = location as u32;
         if index <= last_expired_log_index {
             continue;
@@ -69,7 +70,7 @@ pub(in crate::images) fn find_by_request(
 pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
-        keys::outcome(outcome.log_index, outcome.position),
+        keys::outcome(LogIndex(outcome.log_index), outcome.position),
         message_with_checksum(&outcome),
     );
 
@@ -88,12 +89,12 @@ pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<Stored
 /// Iterates over the outcomes with a log index in `(after_index, last_index]`, oldest first.
 pub(in crate::images) fn outcomes_between(
     table: &TableView,
-    after_index: u64,
-    last_index: u64,
+    after_index: LogIndex,
+    last_index: LogIndex,
 ) -> impl Iterator<Item = Result<StoredOutcome, StateError>> + Send + use<> {
     // Position 0 is the first outcome of a log entry.
-    let start_key = keys::outcome(after_index.saturating_add(1), 0);
-    let end_key = keys::outcome(last_index.max(after_index).saturating_add(1), 0);
+    let start_key = keys::outcome(after_index.next(), 0);
+    let end_key = keys::outcome(last_index.max(after_index).next(), 0);
     table
         .range(start_key..end_key)
         .map(|entry| Ok(read_message("outcome", &entry?.1)?))
@@ -103,13 +104,13 @@ pub(in crate::images) fn outcomes_between(
 ///
 /// If the table does not record that log index, the table is new or was installed from a snapshot. Snapshots omit the
 /// entries keyed by request ID, so these entries are rebuilt here.
-pub(in crate::images) fn initialize(table: &Table) -> Result<u64, StateError> {
+pub(in crate::images) fn initialize(table: &Table) -> Result<LogIndex, StateError> {
     if let Some(value) = table.get(keys::LAST_EXPIRED_LOG_INDEX)? {
-        return Ok(read_u64("index", &value)?);
+        return Ok(LogIndex(read_u64("index", &value)?));
     }
 
-    let last_expired_log_index: u64 = 0;
-    for outcome in outcomes_between(&table.snapshot_view(), last_expired_log_index, u64::MAX) {
+    let last_expired_log_index = LogIndex::ZERO;
+    for outcome in outcomes_between(&table.snapshot_view(), last_expired_log_index, LogIndex::MAX) {
         let outcome = outcome?;
         let request_outcomes = find_by_request(
             &**table,
@@ -124,7 +125,7 @@ pub(in crate::images) fn initialize(table: &Table) -> Result<u64, StateError> {
 
     table.insert(
         keys::LAST_EXPIRED_LOG_INDEX,
-        with_checksum(&last_expired_log_index.to_be_bytes()),
+        with_checksum(&last_expired_log_index.0.to_be_bytes()),
     )?;
     Ok(last_expired_log_index)
 }

@@ -27,6 +27,7 @@ use omma_proto_internal::v1::{
     AdvanceSlotMove, ResetSlots, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove,
     StoredSlots,
 };
+use omma_raft::LogIndex;
 
 /// The states of a group's slots, and the slot move in which it takes part.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -129,7 +130,7 @@ impl Slots {
     }
 
     /// Applies the step at log `index`. Returns `None`, and changes nothing, if the step is out of order.
-    pub(in crate::images) fn apply_step(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
+    pub(in crate::images) fn apply_step(&mut self, index: LogIndex, step: &AdvanceSlotMove) -> Option<()> {
         let (required_state, next_state) = match step.action() {
             SlotAction::Leave | SlotAction::Arrive => return self.begin_move(index, step),
             SlotAction::Freeze => (SlotState::Leaving, SlotState::Frozen),
@@ -156,7 +157,7 @@ impl Slots {
         }
 
         current_move.set_state(next_state);
-        current_move.step_index = index;
+        current_move.step_index = index.0;
         let slots = slot_set(&current_move.slots);
         if matches!(step.action(), SlotAction::Open | SlotAction::Forget) {
             self.current_move = None;
@@ -167,7 +168,7 @@ impl Slots {
 
     /// Applies the ownership that a recovery from quorum loss has decided on. Released slots enter the last phase of a
     /// move, in which their records are purged. Returns `None`, and changes nothing, if the command is outdated.
-    pub(in crate::images) fn reset(&mut self, index: u64, reset: &ResetSlots) -> Option<()> {
+    pub(in crate::images) fn reset(&mut self, index: LogIndex, reset: &ResetSlots) -> Option<()> {
         if reset.last_move_id <= self.last_move_id {
             return None;
         }
@@ -178,7 +179,7 @@ impl Slots {
             move_id: reset.move_id,
             slots: reset.released_slots.clone(),
             state: SlotState::Gone.into(),
-            step_index: index,
+            step_index: index.0,
             ..StoredSlotMove::default()
         });
         self.set(&released_slots, SlotState::Gone);
@@ -187,7 +188,7 @@ impl Slots {
     }
 
     /// Starts a move as its source (`Leave`) or target (`Arrive`). Returns `None` if the move cannot start.
-    fn begin_move(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
+    fn begin_move(&mut self, index: LogIndex, step: &AdvanceSlotMove) -> Option<()> {
         let slots = slot_set(&step.slots);
         let is_source = step.action() == SlotAction::Leave;
         let state = if is_source {
@@ -213,7 +214,7 @@ impl Slots {
             move_id: step.move_id,
             slots: step.slots.clone(),
             state: state.into(),
-            step_index: index,
+            step_index: index.0,
             cursor: (!is_source).then(SlotCursor::default),
             copied_count: 0,
         });
@@ -281,7 +282,7 @@ mod tests {
         let ranges = vec![SlotRange { first: 10, last: 19 }];
         slots
             .apply_step(
-                7,
+                LogIndex(7),
                 &AdvanceSlotMove {
                     move_id,
                     action: action.into(),

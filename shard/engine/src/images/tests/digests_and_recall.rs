@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, GroupQuery};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, StateMachine};
 use omma_raft::store::Store;
 use omma_test_support::{max_retained_versions, until};
@@ -25,7 +26,7 @@ fn apply_in_chunks(state: &ImageState, log: &[(u64, Command)], rng: &mut StdRng)
     while !rest.is_empty() {
         let (chunk, after) = rest.split_at(rng.random_range(1..=rest.len().min(40)));
         let entry = |(index, command): &(u64, Command)| CommittedEntry {
-            index: *index,
+            index: LogIndex(*index),
             command: Some(encode("", UID, command.clone())),
         };
         state
@@ -47,12 +48,12 @@ fn replicas_are_compared_at_equal_indexes() {
     apply_in_chunks(&states[1], &log[..200], &mut rng);
     assert_eq!(
         compare(&states[0].digest_history(), &states[1].digest_history()),
-        Some((192, true))
+        Some((LogIndex(192), true))
     );
     apply_in_chunks(&states[1], &log[200..], &mut rng);
     assert_eq!(
         compare(&states[0].digest_history(), &states[1].digest_history()),
-        Some((300, true))
+        Some((LogIndex(300), true))
     );
 
     // The third replica applies a different command at one index.
@@ -65,7 +66,7 @@ fn replicas_are_compared_at_equal_indexes() {
     apply_in_chunks(&states[2], &other[..250], &mut rng);
     assert_eq!(
         compare(&states[0].digest_history(), &states[2].digest_history()),
-        Some((192, false))
+        Some((LogIndex(192), false))
     );
 }
 
@@ -84,7 +85,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
         filter: None,
         k: 1,
         hits: Vec::new(),
-        applied_index: 1,
+        applied_index: LogIndex(1),
     };
     let pause = || {
         for _ in 0..8 {
@@ -143,7 +144,7 @@ fn measure_recall(is_ivf: bool) {
         filter: None,
         k: 10,
         hits,
-        applied_index: 1,
+        applied_index: LogIndex(1),
     };
     let measured = |sample: &RecallSample| state.measure_recall(sample, || true).unwrap().unwrap();
     assert_eq!(

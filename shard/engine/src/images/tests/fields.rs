@@ -13,6 +13,7 @@ use omma_proto_internal::v1::{
     AdvanceSlotMove, ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StoredSchema,
     UpsertMode, UpsertRecord,
 };
+use omma_raft::LogIndex;
 
 use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema, update, with_attributes};
 use super::*;
@@ -234,6 +235,7 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
                 .unwrap()
                 .unwrap(),
         )
+        .0
     };
     apply(
         &state,
@@ -421,7 +423,7 @@ fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
         };
         apply(&state, round, write((0..15).map(change).collect()));
         until("there is a checkpoint", || {
-            state.stats().unindexed_count == 0 && state.stats().checkpoint_log_index > 0
+            state.stats().unindexed_count == 0 && state.stats().checkpoint_log_index > LogIndex::ZERO
         });
         check(&state, &contents, &[SUPPLIED]);
         state.flush().unwrap();

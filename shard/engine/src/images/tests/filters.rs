@@ -14,6 +14,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::StateMachine;
 use omma_test_support::until;
 use rand::rngs::StdRng;
@@ -202,7 +203,9 @@ fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk, 0));
     }
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     until("the graph has all images", || state.stats().unindexed_count == 0);
 
     // After the checkpoint, one image is deleted, one changes and one is new.

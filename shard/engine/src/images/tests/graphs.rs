@@ -7,6 +7,7 @@ use std::ops::Range;
 use omma_proto::v1::{Filter, Quantization};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, StoredSchema, UpsertRecords};
+use omma_raft::LogIndex;
 use omma_raft::state_machine::StateMachine;
 use omma_raft::store::Store;
 use omma_test_support::until;
@@ -56,7 +57,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     until("the graph has all images", || state.stats().unindexed_count == 0);
     apply(
         &state,
@@ -93,7 +96,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
         (state.stats().unindexed_count, state.stats().indexed_image_count) == (0, 3_999)
     });
     assert_all_found(&state);
-    until("a new checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a new checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     drop(state);
 
     let store = Store::open(dir.path(), 64 << 20).unwrap();
@@ -117,7 +122,9 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     apply(
         &state,
         30,
@@ -202,13 +209,15 @@ fn deleted_images_are_removed_from_the_checkpoint() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     until("the graph has all images", || state.stats().unindexed_count == 0);
     // The checkpoint has at least the first 2,000 images, so it covers all images that remain.
     apply(&state, 40, delete(2_000..3_900));
     let first = dir.path().join(format!("checkpoints/1.0/{UID:016x}.1"));
     until("a smaller checkpoint replaces it", || {
-        !first.exists() && state.stats().checkpoint_log_index > 0
+        !first.exists() && state.stats().checkpoint_log_index > LogIndex::ZERO
     });
     let state = reopen(state, &dir, &items, 2_000);
 
@@ -260,7 +269,9 @@ fn graphs_use_the_quantization_of_the_collection() {
         apply(&state, index, quantized(chunk, Quantization::I8));
     }
     assert_eq!(precision(&state), omma_index::Quantization::I8);
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
     let covered = state.stats().checkpoint_log_index;
     state.flush().unwrap();
     drop(state);

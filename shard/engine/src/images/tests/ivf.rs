@@ -1,6 +1,7 @@
 //! Tests indexes with IVF segments, which keep only RaBitQ codes in memory: their recall, merges and restarts.
 
 use omma_common::vector::normalize;
+use omma_raft::LogIndex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -116,7 +117,9 @@ fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
         apply(&state, index, upsert(chunk));
         until("the new images are indexed", || state.stats().unindexed_count == 0);
     }
-    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("a checkpoint is written", || {
+        state.stats().checkpoint_log_index > LogIndex::ZERO
+    });
 
     // Replace too few images for a regular checkpoint. Some are replaced again before they are sealed.
     let first_replacement = 100;
@@ -126,7 +129,7 @@ fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
         apply(&state, index, upsert(&items[position..=position]));
     }
     until("the new segments are saved", || {
-        state.stats().checkpoint_log_index > first_replacement
+        state.stats().checkpoint_log_index > LogIndex(first_replacement)
     });
 
     let check_and_close = |state: ImageState| {
@@ -142,7 +145,7 @@ fn writes_during_merges_survive_restarts_and_the_loss_of_segments() {
     check_and_close(state);
 
     let state = open();
-    assert!(state.stats().checkpoint_log_index > first_replacement);
+    assert!(state.stats().checkpoint_log_index > LogIndex(first_replacement));
     check_and_close(state);
 
     std::fs::remove_dir_all(dir.path().join("checkpoints/1.0/segments")).unwrap();

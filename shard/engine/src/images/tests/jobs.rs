@@ -10,6 +10,7 @@ use omma_proto_internal::v1::{
     AdvanceSlotMove, AttributeLimits, ImageCommand, ImageRejection, JobWrite, SlotAction, SlotCursor, SlotRange,
     UpsertRecord, UpsertRecords,
 };
+use omma_raft::LogIndex;
 use prost::Message;
 
 use super::*;
@@ -186,7 +187,7 @@ fn a_group_and_its_successors_reject_writes_that_were_not_ordered_after_their_ne
         };
         group.index += 1;
         let entry = CommittedEntry {
-            index: group.index,
+            index: LogIndex(group.index),
             command: Some(write.encode_to_vec().into()),
         };
         let outcomes = group.state.apply(vec![entry], Bytes::new()).unwrap();

@@ -3,13 +3,14 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_proto_internal::v1::ForgetOutcomes;
+use omma_raft::LogIndex;
 
 use super::*;
 
 /// Applies `(request id, command)` pairs as one batch, starting at log index `first`.
 fn apply_all(state: &ImageState, first: u64, requests: &[(&str, Command)]) -> Vec<ImageOutcome> {
     let entry = |(index, (id, command)): (u64, &(&str, Command))| CommittedEntry {
-        index,
+        index: LogIndex(index),
         command: Some(encode(id, UID, command.clone())),
     };
     let outcomes = state
@@ -121,7 +122,7 @@ fn forgotten_outcomes_are_removed_from_the_table() {
     apply_all(&state, 1, &ids.iter().map(|id| (&**id, set_x(1))).collect::<Vec<_>>());
     // The first request ID is used again, before its old outcome is removed.
     apply_all(&state, 1_001, &[forget(1_000), ("0", set_x(2)), ("", set_x(3))]);
-    assert!(!state.has_outcomes_up_to(1_001).unwrap() && state.has_outcomes_up_to(1_002).unwrap());
+    assert!(!state.has_outcomes_up_to(LogIndex(1_001)).unwrap() && state.has_outcomes_up_to(LogIndex(1_002)).unwrap());
     until("one outcome is left", || {
         state.data().table.scan_prefix(b"q").count() == 1
     });

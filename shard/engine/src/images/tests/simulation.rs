@@ -13,6 +13,7 @@ use bytes::Bytes;
 use omma_index::Quantization;
 use omma_proto_internal::v1::DeleteRecords;
 use omma_proto_internal::v1::image_command::Command;
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use omma_raft::store::Store;
 use rand::rngs::StdRng;
@@ -87,7 +88,7 @@ impl Log {
         (after + 1..)
             .zip(commands)
             .map(|(index, command)| CommittedEntry {
-                index,
+                index: LogIndex(index),
                 command: Some(command.clone()),
             })
             .collect()
@@ -114,7 +115,7 @@ impl Replica {
     }
 
     pub(super) fn applied(&self) -> u64 {
-        self.state.stats().applied_index
+        self.state.stats().applied_index.0
     }
 
     /// Simulates `kill -9`: copies the files on disk to `into` without flushing, and restarts from the copy.
@@ -187,10 +188,10 @@ impl Simulation {
     fn apply(&mut self, i: usize, limit: usize) {
         let state = self.replica(i).state.clone();
         let entries = self.log.entries(self.replica(i).applied(), limit);
-        let Some(last) = entries.last().map(|entry| entry.index) else {
+        let Some(last) = entries.last().map(|entry| entry.index.0) else {
             return;
         };
-        let first = entries[0].index;
+        let first = entries[0].index.0;
         let outcomes = state.apply(entries, Bytes::from(last.to_be_bytes().to_vec())).unwrap();
         for (index, outcome) in (first..).zip(outcomes) {
             let known = self.outcomes.entry(index).or_insert_with(|| outcome.clone());

@@ -79,7 +79,7 @@ impl ImageState {
         Ok(BeginGroupBackupResponse {
             node_id: 0,
             backup_id,
-            applied_index,
+            applied_index: applied_index.0,
             image_count,
         })
     }

@@ -19,6 +19,7 @@ use omma_cluster::slot::{SlotSet, slot_of, slot_set};
 use omma_proto_internal::v1::{
     ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, UpsertRecord,
 };
+use omma_raft::LogIndex;
 use omma_raft::format::read_payload;
 use omma_raft::store::TableView;
 use prost::Message;
@@ -167,12 +168,12 @@ impl ChangeReader<'_> {
         let collections = self.data.collections.all_collections();
         // `pass_end_index` is 0 if no pass is in progress. Start a pass if there are changes that the target lacks.
         if self.cursor.pass_end_index == 0 {
-            if applied_index <= self.cursor.imported_index {
+            if applied_index <= LogIndex(self.cursor.imported_index) {
                 return Ok(());
             }
             self.cursor = SlotCursor {
                 imported_index: self.cursor.imported_index,
-                pass_end_index: applied_index,
+                pass_end_index: applied_index.0,
                 ..SlotCursor::default()
             };
             self.batch.dropped_uids = collections
@@ -224,7 +225,7 @@ impl ChangeReader<'_> {
         if self.uid != 0 && self.uid != uid {
             return Ok(false);
         }
-        let last_imported_version = first_version_after(self.cursor.imported_index) - 1;
+        let last_imported_version = first_version_after(LogIndex(self.cursor.imported_index)) - 1;
         if self.cursor.collection_uid != uid {
             self.cursor.collection_uid = uid;
             self.cursor.is_copying_new_images = false;
@@ -275,10 +276,10 @@ impl ChangeReader<'_> {
         let uid = images.collection.uid;
         let move_id = self.batch.move_id;
         let change_log_key = |key| keys::move_log_entry(move_id, uid, key);
-        for entry in images
-            .table
-            .range(change_log_key(self.cursor.key + 1)..change_log_key(first_version_after(self.cursor.pass_end_index)))
-        {
+        for entry in images.table.range(
+            change_log_key(self.cursor.key + 1)
+                ..change_log_key(first_version_after(LogIndex(self.cursor.pass_end_index))),
+        ) {
             if self.is_full() {
                 return Ok(false);
             }
@@ -300,7 +301,7 @@ impl ChangeReader<'_> {
         for (scanned_count, entry) in scan_entries(images, self.cursor.key + 1, &[]).enumerate() {
             let entry = entry?;
             let key = entry.key();
-            if keys::log_index_of(key) > self.cursor.pass_end_index {
+            if keys::log_index_of(key) > LogIndex(self.cursor.pass_end_index) {
                 break;
             }
             if self.is_full() || scanned_count == MAX_SCANNED_ENTRIES {
@@ -330,8 +331,12 @@ impl ChangeReader<'_> {
     /// Reads the request outcomes, and returns whether they were read to the end. All outcomes of one log entry go into
     /// the same batch.
     fn read_outcomes(&mut self) -> Result<bool, StateError> {
-        for (scanned_count, outcome) in
-            outcomes::outcomes_between(&self.data.table, self.cursor.key, self.cursor.pass_end_index).enumerate()
+        for (scanned_count, outcome) in outcomes::outcomes_between(
+            &self.data.table,
+            LogIndex(self.cursor.key),
+            LogIndex(self.cursor.pass_end_index),
+        )
+        .enumerate()
         {
             let outcome = outcome?;
             if outcome.log_index != self.cursor.key && (self.is_full() || scanned_count >= MAX_SCANNED_ENTRIES) {
@@ -365,6 +370,6 @@ fn jobs_to_import(collection: &StoredCollection) -> Option<ImportedJobs> {
 
 /// The first version after log `index`. A version identifies a write by its log index and its position within that log
 /// entry. A document's ID is the version of the write that created it.
-fn first_version_after(index: u64) -> DocId {
-    keys::version(index + 1, 0)
+fn first_version_after(index: LogIndex) -> DocId {
+    keys::version(index.next(), 0)
 }

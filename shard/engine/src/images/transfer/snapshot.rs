@@ -25,6 +25,7 @@ use omma_proto_internal::v1::{
     EventPosition, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
     SnapshotTombstone, StoredCollection, StoredValue,
 };
+use omma_raft::LogIndex;
 use omma_raft::format::{message_with_checksum, read_payload, with_checksum};
 use omma_raft::state_machine::SnapshotChunks;
 use omma_raft::store::{Batch, Table, TableView};
@@ -65,8 +66,7 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
         .collect();
 
     // The outcomes up to the log index `last_expired_log_index` have expired, and are not sent.
-    let unexpired_outcomes =
-        outcomes::outcomes_between(&table, data.last_expired_log_index.load(Ordering::Relaxed), u64::MAX);
+    let unexpired_outcomes = outcomes::outcomes_between(&table, data.last_expired_log_index(), LogIndex::MAX);
     let outcomes = unexpired_outcomes.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move
@@ -76,7 +76,7 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
         .flatten();
     let start = Item::Start(SnapshotStart {
         format: FORMAT_VERSION,
-        applied_index: data.applied_index(),
+        applied_index: data.applied_index().0,
         collections,
         slots: Some(slots.to_stored()),
     });
@@ -242,7 +242,7 @@ impl SnapshotReceiver {
             Item::Start(start) => return self.receive_start(start),
             Item::Outcome(outcome) => {
                 self.batch.insert(
-                    keys::outcome(outcome.log_index, outcome.position),
+                    keys::outcome(LogIndex(outcome.log_index), outcome.position),
                     message_with_checksum(&outcome),
                 );
             }

@@ -6,6 +6,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{ChangeMembersRequest, RaftNode, SetMovesPaused};
+use omma_raft::LogIndex;
 use rand::RngExt;
 
 use super::LOST_AFTER_TICKS;
@@ -62,7 +63,7 @@ fn observe_group(group_id: GroupId, model: &GroupModel, up: &BTreeSet<NodeId>) -
     Some(GroupView {
         leader: model.leader?,
         has_stable_leader: model.leader_ticks > STABLE_LEADER_TICKS,
-        membership_log_index: model.membership_log_index,
+        membership_log_index: LogIndex(model.membership_log_index),
         is_membership_committed: true,
         is_joint_consensus: model.old_voters.is_some(),
         voters: model

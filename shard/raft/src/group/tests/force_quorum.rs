@@ -5,6 +5,7 @@ use openraft::EntryPayload;
 use openraft::storage::RaftLogStorageExt;
 
 use super::*;
+use crate::LogIndex;
 use crate::group::types::{Command, Entry};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,6 +54,6 @@ async fn a_forced_quorum_keeps_entries_that_were_not_known_to_be_committed() {
     cluster.propose("new").await;
     expected.extend([Bytes::from("stored"), Bytes::from("new")]);
     assert_eq!(cluster.wait_for_convergence().await, expected);
-    assert!(cluster.replica(1).status().last_log_index > 1_000);
+    assert!(cluster.replica(1).status().last_log_index > LogIndex(1_000));
     cluster.shutdown().await;
 }

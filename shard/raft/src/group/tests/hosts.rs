@@ -15,6 +15,7 @@ use tonic::Code;
 
 use super::memory_state::MemoryState;
 use super::{Cluster, GROUP, POLL_INTERVAL, TEST_TIMEOUT, next_node, test_deadline, wait_until};
+use crate::LogIndex;
 use crate::group::{Barrier, RaftApi, RaftTimings, Replica};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -171,7 +172,7 @@ async fn replica_can_be_restarted_in_the_same_process() {
 
 /// Offers `command` to each of the `replicas` in turn until the leader among them accepts it, and returns its log
 /// index.
-async fn propose_on_any(replicas: &[Replica], command: Bytes) -> u64 {
+async fn propose_on_any(replicas: &[Replica], command: Bytes) -> LogIndex {
     let started_at = Instant::now();
     loop {
         for replica in replicas {
@@ -204,7 +205,7 @@ async fn groups_on_the_same_nodes_do_not_see_each_others_entries() {
     for (&group, group_members) in &groups {
         let replicas: Vec<Replica> = group_members.iter().map(|(replica, _)| replica.clone()).collect();
         writers.spawn(async move {
-            let mut last_index = 0;
+            let mut last_index = LogIndex::ZERO;
             for n in 0..20 {
                 let command = Bytes::from(format!("{group}/{n}"));
                 last_index = propose_on_any(&replicas, command).await;

@@ -14,6 +14,7 @@ use proto::change_members_request::Change;
 
 use super::memory_state::MemoryState;
 use super::{Cluster, GROUP, POLL_INTERVAL, TEST_TIMEOUT, next_node, set_voters, test_deadline};
+use crate::LogIndex;
 use crate::group::{Barrier, RaftTimings};
 
 /// Returns timings that purge the log early, so that a lagging replica needs a snapshot.
@@ -166,7 +167,7 @@ async fn new_node_at_an_old_address_accepts_no_entries_for_the_old_node() {
 
     assert_eq!(
         cluster.replica(4).status().last_log_index,
-        0,
+        LogIndex::ZERO,
         "the new node accepted entries for the old node"
     );
     assert_eq!(cluster.replica(leader).status().voters, [1, 2, 3]);
@@ -283,7 +284,7 @@ async fn erased_replica_votes_only_after_it_has_caught_up() {
     host.erase_log(GROUP).await.unwrap();
     let empty_state = MemoryState::recover_from(&Arc::default());
     let replica = host.start(GROUP, empty_state).await.unwrap();
-    assert_eq!(replica.status().last_log_index, 0);
+    assert_eq!(replica.status().last_log_index, LogIndex::ZERO);
     assert!(!replica.inner.log.may_vote_for(None));
 
     let request_with_empty_log = proto::VoteRequest {

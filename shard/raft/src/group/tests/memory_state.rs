@@ -71,7 +71,7 @@ impl StateMachine for MemoryState {
                 None => results.push(Bytes::new()),
                 Some(command) => {
                     results.push(Bytes::from([&b"did "[..], &command[..]].concat()));
-                    contents.commands.insert(entry.index, command);
+                    contents.commands.insert(entry.index.0, command);
                 }
             }
         }

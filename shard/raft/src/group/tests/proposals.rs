@@ -9,6 +9,7 @@ use omma_common::error::Reason;
 use tokio::task::JoinSet;
 
 use super::{Cluster, test_deadline, wait_until};
+use crate::LogIndex;
 use crate::group::{Barrier, GroupError, QueueUsage, RaftTimings, Replica};
 
 /// Proposes 20 commands from each of 16 concurrent tasks.
@@ -35,7 +36,7 @@ async fn propose_concurrently(replica: &Replica) {
 }
 
 /// Waits until `replica` has applied `index`, as a read with a session token does.
-async fn read_at_least(replica: &Replica, index: u64) -> Result<u64, GroupError> {
+async fn read_at_least(replica: &Replica, index: LogIndex) -> Result<LogIndex, GroupError> {
     replica.read_barrier(Barrier::AtLeast(index), test_deadline()).await
 }
 
@@ -58,7 +59,7 @@ async fn group_elects_a_leader_and_serves_writes_and_reads() {
         .read_barrier(Barrier::Linearizable, test_deadline())
         .await
         .unwrap();
-    assert!(last_index >= 321);
+    assert!(last_index >= LogIndex(321));
     assert_eq!(cluster.nodes[&leader_id].state.commands().len(), 321);
     let distinct_commands: BTreeSet<_> = cluster.wait_for_convergence().await.into_iter().collect();
     assert_eq!(distinct_commands.len(), 321);
@@ -83,7 +84,7 @@ async fn group_elects_a_leader_and_serves_writes_and_reads() {
     assert!(redirects_to_leader(&error), "{error:?}");
 
     // A follower that waits for an index respects the deadline.
-    let next_index = last_index + 1;
+    let next_index = last_index.next();
     let short_deadline = Deadline::after(Duration::from_millis(50));
     let result = follower
         .read_barrier(Barrier::AtLeast(next_index), short_deadline)
@@ -93,7 +94,7 @@ async fn group_elects_a_leader_and_serves_writes_and_reads() {
     // No write can have this index, so every replica rejects it. A replica that waited for it would return another
     // reason.
     for replica in [leader, follower] {
-        let error = read_at_least(replica, 1 << 63).await.unwrap_err();
+        let error = read_at_least(replica, LogIndex(1 << 63)).await.unwrap_err();
         assert_eq!(error.reason(), Reason::InvalidArgument);
         let advice = "send session tokens exactly as this cluster returned them";
         assert!(error.to_string().contains(advice), "{error}");

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use omma_proto_internal::v1::ImageOutcome;
+use omma_raft::LogIndex;
 use omma_raft::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 
 use crate::images::apply::command::decode_outcome;
@@ -43,11 +44,11 @@ impl Group {
         let entries: Vec<_> = (after + 1..)
             .zip(commands)
             .map(|(index, command)| CommittedEntry {
-                index,
+                index: LogIndex(index),
                 command: Some(command.clone()),
             })
             .collect();
-        let last = entries.last()?.index;
+        let last = entries.last()?.index.0;
         replica
             .state
             .apply(entries, Bytes::from(last.to_be_bytes().to_vec()))
