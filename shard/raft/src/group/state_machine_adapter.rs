@@ -107,6 +107,13 @@ impl StateMachineAdapter {
         let mut responders = Vec::with_capacity(entry_count);
         let mut traces = Vec::new();
         for (entry, responder) in batch {
+            // Not necessarily the next index: a forced quorum leaves a gap.
+            assert!(
+                self.applied_meta
+                    .last_log_id
+                    .is_none_or(|applied| applied.index < entry.log_id.index),
+                "entries must be applied once, in the order of the log"
+            );
             self.applied_meta.last_log_id = Some(entry.log_id);
             let command = match entry.payload {
                 EntryPayload::Blank => None,

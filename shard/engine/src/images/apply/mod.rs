@@ -52,7 +52,16 @@ pub(super) fn apply(
     let mut changes = PendingChanges::new(data);
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut digests = Vec::new();
+    let mut previous_index = data.applied_index();
     for entry in entries {
+        // Document IDs and versions are derived from the log index, so a reused index would overwrite other images.
+        assert!(
+            entry.command.is_none() || entry.index > previous_index,
+            "the command at index {} must follow index {previous_index}",
+            entry.index
+        );
+        previous_index = entry.index;
+
         let outcome = match &entry.command {
             Some(command) => changes.execute_command(entry.index, command)?,
             None => Bytes::new(),

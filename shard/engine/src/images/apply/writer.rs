@@ -127,6 +127,11 @@ impl<'a> CollectionWriter<'_, 'a> {
 
     /// Replaces the record of a document. `record` must not differ in anything that an index depends on.
     pub(super) fn replace_record(&mut self, old: &Document, version: Version, record: &StoredRecord) {
+        assert!(
+            record.id == old.record.id && record.create_micros == old.record.create_micros,
+            "the attribute index holds the ID and the creation time, so they must not change"
+        );
+
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
         write_record(&mut self.staged.batch, self.collection, old.doc, record);
         self.log_change_for_move(version, &record.id);

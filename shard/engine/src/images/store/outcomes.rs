@@ -68,6 +68,13 @@ pub(in crate::images) fn find_by_request(
 /// Adds `outcome` to `batch`. `request_outcomes` must hold the other outcomes of the same request, because the entry
 /// for the request ID is rewritten.
 pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<StoredOutcome>, outcome: StoredOutcome) {
+    let is_same_request =
+        |other: &StoredOutcome| other.request_id == outcome.request_id && scope_of(other) == scope_of(&outcome);
+    assert!(
+        request_outcomes.iter().all(is_same_request),
+        "the outcomes must belong to one request"
+    );
+
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
         keys::outcome(LogIndex(outcome.log_index), outcome.position),
