@@ -17,7 +17,7 @@ use omma_common::source;
 use omma_proto::v1::Field;
 use omma_proto_internal::v1::FieldSource;
 
-use super::fields::check_settings_match_source;
+use super::source_settings::check_settings_match_source;
 use super::{NamedLimit, attribute_name, bytes_at_most, check_entry_count, min_score, projection};
 
 /// Validates the settings in `requested_field` that apply to `field_source`, and copies them into `field`.

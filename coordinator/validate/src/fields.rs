@@ -10,6 +10,7 @@
 //!
 //! A *query sample* holds the embeddings of typical queries, for which a vector index is optimized.
 
+use super::source_settings::{check_settings_match_source, unsupported_setting};
 use omma_cluster::schema::{FieldView, Schema, built_in};
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
@@ -166,35 +167,6 @@ fn check_nothing_is_ignored(path: &str, requested: &Field, field: FieldView) -> 
         return Err(unsupported_setting(path, name, &field.source));
     }
     check_settings_match_source(path, requested, &field.source)
-}
-
-/// Rejects settings that belong to a different source. For example, `Field.tags` requires the source `tags`.
-pub(super) fn check_settings_match_source(path: &str, requested: &Field, source: &str) -> Result<(), ApiError> {
-    let settings = [
-        ("projection", requested.projection.is_some()),
-        ("ocr", requested.ocr.is_some()),
-        ("objects", requested.objects.is_some()),
-        ("regions", requested.regions.is_some()),
-        ("tags", requested.tags.is_some()),
-        ("map", requested.map.is_some()),
-        ("mislabeled", requested.mislabeled.is_some()),
-    ];
-    for (name, is_set) in settings {
-        if is_set && name != source {
-            return Err(unsupported_setting(path, name, source));
-        }
-    }
-    if requested.query_sample.is_some() && ![source::MODEL, source::CLIENT_SUPPLIED].contains(&source) {
-        return Err(unsupported_setting(path, "query_sample", source));
-    }
-    Ok(())
-}
-
-fn unsupported_setting(path: &str, name: &str, source: &str) -> ApiError {
-    ApiError::invalid_field(
-        format!("{path}{name}"),
-        format!("does not apply to a field whose source is {source:?}: omit it"),
-    )
 }
 
 /// Defines a field whose embeddings come from a model or from clients.

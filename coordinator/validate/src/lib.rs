@@ -26,6 +26,7 @@ mod query_sample;
 mod reads;
 mod result_set;
 mod settings;
+mod source_settings;
 mod targets;
 pub mod updates;
 mod values;

@@ -13,14 +13,14 @@ use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
 use omma_common::session::Session;
+use omma_duplicates::{StoredImage, kept_copies};
 use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
 use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::{self as pb, Decision};
 use omma_proto_internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_validate as validate;
 
-use super::kept_copies;
-use super::member::{self, StoredImage};
+use super::member;
 use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
 use crate::context::Context;

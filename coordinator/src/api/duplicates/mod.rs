@@ -4,11 +4,8 @@
 
 mod decisions;
 mod groups;
-mod kept_copies;
 mod lookup;
 mod member;
-mod response;
-mod verdicts;
 
 use std::sync::Arc;
 use std::time::SystemTime;

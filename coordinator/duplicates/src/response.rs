@@ -12,7 +12,7 @@ use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 
-use super::member::StoredImage;
+use super::stored_image::StoredImage;
 use super::verdicts::{Candidate, assign_verdicts};
 
 /// The file metadata that helps a user choose which copy to keep.
@@ -30,7 +30,7 @@ const REPORTED_FILE_ATTRIBUTES: [&str; 10] = [
 ];
 
 /// Builds the group from its members. Returns `None` if the representative is missing, or is the only member.
-pub(super) fn build_group(members: &[StoredImage], expiry_attribute: &str) -> Option<DuplicateGroup> {
+pub fn build_group(members: &[StoredImage], expiry_attribute: &str) -> Option<DuplicateGroup> {
     // Each member is a candidate for the copy to keep. `assign_verdicts` ranks the candidates, best first.
     let candidates = Candidate::from_members(members, expiry_attribute);
     let ranked_images = assign_verdicts(&candidates);
@@ -123,7 +123,7 @@ fn link_identical(image: &mut DuplicateImage, best_id: &String) {
 
 /// Returns whether a group only repeats what another group reports. Each page of a document or frame of a video is a
 /// separate image, so identical files form one group for each page. The groups after the first page add no information.
-pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
+pub fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     let is_identical = |image: &DuplicateImage| {
         image
             .relation

@@ -8,7 +8,7 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::duplicates::response::{build_group, is_implied_by_first_page};
+use crate::response::{build_group, is_implied_by_first_page};
 
 const EXPIRY_ATTRIBUTE: &str = "expires";
 

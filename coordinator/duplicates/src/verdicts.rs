@@ -24,7 +24,7 @@ use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relati
 use omma_proto_internal::v1::Membership;
 
 use self::file_name::FileName;
-use super::member::StoredImage;
+use super::stored_image::StoredImage;
 
 /// The maximum number of kept images that one image is compared with.
 const MAX_COMPARISONS: usize = 8;

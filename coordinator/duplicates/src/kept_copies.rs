@@ -10,7 +10,7 @@ use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::v1::Decision;
 use omma_proto_internal::v1::DuplicateChange;
 
-use super::member::StoredImage;
+use super::stored_image::StoredImage;
 
 /// The value of `kept_copy_key` for an image that has no kept copy.
 const NO_KEPT_COPY: i64 = 0;
@@ -20,7 +20,7 @@ const NO_KEPT_COPY: i64 = 0;
 ///
 /// # Errors
 /// Returns the ID of a hidden image if no visible image is left.
-pub(super) fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
+pub fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
     let new_change = |id: &String, decision: Decision| DuplicateChange {
         id: id.clone(),
         decision: Some(decision.into()),
