@@ -3,7 +3,7 @@
 //!
 //! | Purpose | Modules |
 //! |---|---|
-//! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`model_files`] |
+//! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`reports`], [`model_files`] |
 //! | Search | [`plan`], [`attribute_order`] |
 //! | Cluster | [`slot`], [`generation`], [`tenant`], [`job_counts`] |
 //!
@@ -24,6 +24,7 @@ pub mod generation;
 pub mod job_counts;
 pub mod model_files;
 pub mod plan;
+pub mod reports;
 pub mod schema;
 pub mod slot;
 pub mod tenant;

@@ -19,7 +19,7 @@ use omma_server::threads::blocking;
 use super::masked_fields;
 use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::jobs::JobPreview;
+use crate::jobs::{JobPreview, skip_criteria};
 
 impl ShardApi {
     pub(super) async fn get(
@@ -122,8 +122,12 @@ impl GroupRead {
             // has advanced in this group, and is 0 if it has not started.
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
-                self.state
-                    .list_skipped(self.header.collection_uid, job.field_id, cursor, &options)
+                self.state.list_skipped(
+                    self.header.collection_uid,
+                    &skip_criteria(job.field_id),
+                    cursor,
+                    &options,
+                )
             }
             None => self.state.list(self.header.collection_uid, &options),
         };

@@ -28,7 +28,7 @@ use omma_server::threads::blocking;
 use super::stall::{Severity, StepError};
 use super::{JobStep, TARGET_STEP_DURATION, progress, report};
 use crate::cluster::remote_collection::Requester;
-use crate::sources::duplicates::{DedupImage, DuplicateFinder, Regrouping};
+use crate::sources::duplicates::{DedupImage, DuplicateFinder, Regrouping, skipped};
 
 const MIN_IMAGES_PER_STEP: usize = 16;
 const MAX_IMAGES_PER_STEP: usize = 2048;
@@ -71,7 +71,7 @@ impl<'a> JobStep<'a> {
             ..scan.clone()
         };
         let (is_retry, batch) = blocking(move || {
-            let skipped_batch = state.scan_marked_for_retry(uid, &retry_scan)?;
+            let skipped_batch = state.scan_marked(uid, &skipped::retry_mark(), &retry_scan)?;
             let is_retry = !skipped_batch.is_end || !skipped_batch.documents.is_empty();
             // New images wait until all retries are done, but they must be included in the remaining count.
             // While there are images to retry, a limit of 0 makes this scan only count the new images.
@@ -127,8 +127,7 @@ impl<'a> JobStep<'a> {
 
         let state = self.replica.state.clone();
         let slots = self.slots.clone();
-        self.progress.skipped_count =
-            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, /* exact */ is_end)).await?;
+        self.progress.skipped_count = blocking(move || skipped::count(&state, uid, &slots, /* exact */ is_end)).await?;
 
         let cursor = match unprocessed.first() {
             // A scan starts after its cursor, so the next step begins with the first unprocessed document.

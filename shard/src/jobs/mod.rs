@@ -30,11 +30,13 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use omma_cluster::schema::built_in::DUPLICATE_MATCHES;
 use omma_cluster::schema::stored;
 use omma_cluster::slot::SlotSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
+use omma_engine::images::SkipCriteria;
 use omma_proto::v1::{JobState, WriteEffect};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::job_entry::Work;
@@ -47,6 +49,7 @@ use self::duplicates::Grouping;
 pub(crate) use self::later_writes::{announce, order_deletion, order_duplicate_changes, order_write};
 use self::permits::StepPermits;
 pub(crate) use self::preview::{JobPreview, is_being_updated};
+use crate::sources::duplicates::skipped;
 use omma_cluster::slot::slot_set;
 use omma_metadata::feature_level::is_upgraded;
 use omma_metadata::jobs::{GROUPING_STAGE, finds_duplicates};
@@ -98,6 +101,17 @@ struct JobStep<'a> {
 /// Runs the jobs of the groups that this node leads. Never returns.
 pub(crate) async fn run_jobs(node: &Node) {
     tokio::join!(start_workers(node), leaderless::watch(node), counts::watch(node));
+}
+
+/// Returns how to recognize the images that the job for `field` has skipped.
+pub(crate) fn skip_criteria(field: FieldId) -> SkipCriteria {
+    match field {
+        DUPLICATE_MATCHES => skipped::criteria(),
+        _ => SkipCriteria {
+            missing_field: field,
+            mark: None,
+        },
+    }
 }
 
 /// Keeps one worker running for each job in each group that this node leads.

@@ -1,7 +1,7 @@
 //! The image state machine: the images that one replica of a shard group holds.
 //!
-//! This module knows the kinds of fields (embeddings, attributes and so on), but not how their values are computed, for
-//! example by OCR or duplicate detection. It is layered, and each layer uses only the layers listed before it:
+//! This module knows the kinds of fields (embeddings, attributes and so on), but not how their values are computed. It
+//! is layered, and each layer uses only the layers listed before it:
 //!
 //! 1. `store`: the layout of the key-value table, which is the source of truth.
 //! 2. `indexes`: the vector and attribute indexes of each collection, which can be rebuilt from the table.
@@ -37,6 +37,7 @@ pub use read::neighbors::best_embedding_score;
 pub(crate) use read::neighbors::{KnnQuery, SearchScope};
 pub use read::recall;
 pub use read::scan::{BackfillScan, ScanResult};
+pub use read::skipped::SkipCriteria;
 pub use read::snapshot::{FilterEvaluator, ReadSnapshot};
 pub use replica::digest_history;
 pub use replica::preload::{CheckpointPreloader, PreloadedIndexes};

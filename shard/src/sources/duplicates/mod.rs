@@ -20,6 +20,7 @@ pub(crate) mod kept_copies;
 mod memberships;
 mod quality_signals;
 mod regroup;
+pub(crate) mod skipped;
 
 pub(crate) use dedup_image::DedupImage;
 pub(crate) use finder::DuplicateFinder;

@@ -174,7 +174,7 @@ impl<'a> PendingChanges<'a> {
         let is_delete = matches!(operation, Command::Delete(_));
         let retried_ids = (!earlier_outcomes.is_empty()).then(|| retry::written_ids(&operation));
         let remaining = retry::remaining_command(operation, known_effects);
-        let duplicates = retry::merge_duplicates(earlier_outcomes, remaining.as_ref());
+        let mut reports = retry::merge_reports(earlier_outcomes, remaining.as_ref());
 
         let new_outcome = match remaining {
             Some(remaining) => self.execute(uid, log_index, remaining)?,
@@ -182,13 +182,13 @@ impl<'a> PendingChanges<'a> {
         };
 
         let mut outcome = retry::merge_outcomes(new_outcome, known_effects, is_delete);
-        outcome.duplicates = duplicates;
         outcome.details.extend(retry::merge_image_details(earlier_outcomes));
         // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
         if let Some(ids) = retried_ids {
             outcome.details.retain(|id, _| ids.contains(id));
-            outcome.duplicates.retain(|image| ids.contains(&image.id));
+            reports.retain(|id| ids.contains(id));
         }
+        reports.store_in(&mut outcome);
         Ok(outcome)
     }
 

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use omma_proto::v1::{DuplicatesOfImage, WriteEffect};
+use omma_cluster::reports::ImageReports;
+use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{ImageOutcome, ImageRejection, RecordDetails, StoredOutcome};
 use prost::Message;
@@ -104,35 +105,20 @@ pub(in crate::images) fn known_effects(
     image_fingerprints.iter().map(find_effect).collect()
 }
 
-/// Merges the duplicates reported by the `earlier_outcomes` with those found for the images in the `remaining` command.
-///
-/// The result is sorted by image ID. If an image appears in both, the stored report takes precedence.
-pub(in crate::images) fn merge_duplicates(
+/// Merges the reports in the `earlier_outcomes` with those that the `remaining` command carries. If an image appears in
+/// both, the stored report takes precedence.
+pub(in crate::images) fn merge_reports(
     earlier_outcomes: &[StoredOutcome],
     remaining: Option<&Command>,
-) -> Vec<DuplicatesOfImage> {
-    let records = if let Some(Command::Upsert(upsert)) = remaining {
-        &upsert.records[..]
-    } else {
-        &[]
+) -> ImageReports {
+    let mut reports = match remaining {
+        Some(Command::Upsert(upsert)) => ImageReports::from_records(&upsert.records),
+        _ => ImageReports::default(),
     };
-    let new_reports = records
-        .iter()
-        .filter(|record| !record.duplicates.is_empty() || record.duplicates_incomplete)
-        .map(|record| DuplicatesOfImage {
-            id: record.id.clone(),
-            duplicates: record.duplicates.clone(),
-            incomplete: record.duplicates_incomplete,
-        });
-    let earlier_reports = earlier_outcomes
-        .iter()
-        .flat_map(|attempt| decode_outcome(&attempt.outcome).duplicates);
-
-    let by_id: BTreeMap<_, _> = new_reports
-        .chain(earlier_reports)
-        .map(|report| (report.id.clone(), report))
-        .collect();
-    by_id.into_values().collect()
+    for attempt in earlier_outcomes {
+        reports.merge(decode_outcome(&attempt.outcome));
+    }
+    reports
 }
 
 /// The per-image details in the `earlier_outcomes`, such as why an image was not written, by image ID.

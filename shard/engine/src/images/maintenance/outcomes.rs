@@ -3,6 +3,7 @@
 //! An *outcome* is the result of a command, which is stored so that a retry gets the same response. A replicated
 //! command first marks old outcomes as *forgotten*, and each replica then deletes them here.
 
+use omma_cluster::reports::has_reports;
 use omma_proto_internal::v1::StoredOutcome;
 use omma_raft::LogIndex;
 use omma_raft::store::Batch;
@@ -55,7 +56,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut LogInde
 /// Whether an outcome names images. Most hold only a fingerprint and an effect for each image.
 fn has_image_ids(stored: &StoredOutcome) -> bool {
     let outcome = decode_outcome(&stored.outcome);
-    !outcome.details.is_empty() || !outcome.duplicates.is_empty()
+    !outcome.details.is_empty() || has_reports(&outcome)
 }
 
 /// Approximate size of an outcome and of the entry under its request ID, which is assumed to be equally large.

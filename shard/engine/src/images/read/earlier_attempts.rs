@@ -21,8 +21,8 @@ pub struct EarlierAttempts {
     /// For each record (image) in the request, what was done to it, as a value of the protobuf enum `WriteEffect`, or
     /// `None` if it was not written. Empty if the request is new.
     pub effects: Vec<Option<i32>>,
-    /// The merged outcome of all attempts. Only its `duplicates` and its `details` (such as why an image was not
-    /// written) are set.
+    /// The merged outcome of all attempts. Only its reports and its `details` (such as why an image was not written)
+    /// are set.
     pub outcome: ImageOutcome,
     /// The log index from which reads see the effects of all earlier attempts.
     pub index: LogIndex,
@@ -92,13 +92,14 @@ impl ImageState {
             records: records.to_vec(),
             ..Default::default()
         }));
+        let mut outcome = ImageOutcome {
+            details: retry::merge_image_details(&earlier_outcomes),
+            ..ImageOutcome::default()
+        };
+        retry::merge_reports(&earlier_outcomes, None).store_in(&mut outcome);
         Ok(EarlierAttempts {
             effects: retry::known_effects(&earlier_outcomes, &image_fingerprints),
-            outcome: ImageOutcome {
-                duplicates: retry::merge_duplicates(&earlier_outcomes, None),
-                details: retry::merge_image_details(&earlier_outcomes),
-                ..ImageOutcome::default()
-            },
+            outcome,
             index,
         })
     }

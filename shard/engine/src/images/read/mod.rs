@@ -16,6 +16,6 @@ mod nearest;
 pub(super) mod neighbors;
 pub mod recall;
 pub(super) mod scan;
-mod skipped;
+pub(super) mod skipped;
 pub(super) mod snapshot;
 mod tombstones;
