@@ -139,8 +139,8 @@ impl Plan {
     }
 
     /// Returns the condition that ranks matching images above others, if the plan has one.
-    pub(crate) fn color_condition(&self) -> Option<&Filter> {
-        let position = self.query.fusion.as_ref()?.color_condition?;
+    pub(crate) fn soft_constraint(&self) -> Option<&Filter> {
+        let position = self.query.fusion.as_ref()?.soft_constraint?;
         match &self.query.retrievers.get(position as usize)?.kind {
             Some(Kind::Condition(filter)) => Some(filter),
             _ => None,

@@ -74,7 +74,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
         let color_retriever_index = query.retrievers.len() as u32;
         query.retrievers.push(plan::filter_retriever(color_filter));
         // `Fusion` refers to the color condition by the index of its retriever.
-        fusion.color_condition = Some(color_retriever_index);
+        fusion.soft_constraint = Some(color_retriever_index);
     }
 
     Plan {

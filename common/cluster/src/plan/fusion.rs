@@ -5,8 +5,8 @@
 //!
 //! 1. A *signal* combines the retrievers of one vector field, such as one for whole images and one for regions, by
 //!    taking their highest score. Its *baseline* is the typical score of an unrelated image.
-//! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *color
-//!    condition*, that is, if it lacks the colors that the query names.
+//! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *soft
+//!    constraint*, a filter that demotes images instead of excluding them. The colors that a query names are one.
 //! 3. A keyword match adds a bonus to the visual score.
 //!
 //! The result is the *unboosted* score, to which a shard group adds the query's boosts.
@@ -17,9 +17,9 @@ use omma_proto_internal::v1::{Fusion, Signal, SignalInput};
 /// Scales the amount by which a region's score exceeds the baseline. Regions are discounted because one of them often
 /// matches by chance, such as a patch of floor or sky. See docs/internals/algorithms.md#regions.
 const REGION_FACTOR: f32 = 0.7;
-/// Scales down the score of an image that does not satisfy the color condition. In tests with queries such as "red
+/// Scales down the score of an image that does not satisfy the soft constraint. In tests with queries such as "red
 /// dress", factors from 0.3 to 0.6 worked equally well. A higher factor favors a blue dress over a red shirt.
-const MISSING_COLOR_FACTOR: f32 = 0.6;
+const DEMOTION_FACTOR: f32 = 0.6;
 /// If an image matches a keyword, but its visual score is below the baseline, the shortfall is multiplied by this
 /// factor. A low visual score then cannot cancel the keyword bonus, but still breaks ties.
 const BELOW_BASELINE_FACTOR: f32 = 0.05;
@@ -123,21 +123,21 @@ pub fn score_without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
         };
     }
 
-    // The color condition is a retriever that only scores the images that satisfy it.
-    let lacks_color = fusion
-        .color_condition
+    // The soft constraint is a retriever that only scores the images that satisfy it.
+    let is_demoted = fusion
+        .soft_constraint
         .is_some_and(|retriever| scores.get(retriever as usize).is_none_or(Option::is_none));
-    if lacks_color {
-        fused.value = discount_for_missing_color(fused.value);
+    if is_demoted {
+        fused.value = demote(fused.value);
     }
     fused
 }
 
-/// Lowers `score`, the weighted sum of the signals, for an image that fails the color condition. Preserves the order of
+/// Lowers `score`, the weighted sum of the signals, for an image that fails the soft constraint. Preserves the order of
 /// scores.
-pub fn discount_for_missing_color(score: f32) -> f32 {
+pub fn demote(score: f32) -> f32 {
     // For a positive score, this equals multiplying by the factor. Multiplying a negative score would raise it.
-    score - (1.0 - MISSING_COLOR_FACTOR) * score.abs()
+    score - (1.0 - DEMOTION_FACTOR) * score.abs()
 }
 
 /// Returns the weighted sum of the signals for a typical unrelated image.
@@ -197,10 +197,10 @@ mod tests {
     }
 
     #[test]
-    fn images_without_the_color_score_lower_even_if_scores_are_negative() {
+    fn demoted_images_score_lower_even_if_scores_are_negative() {
         let fusion = Fusion {
             signals: vec![with_regions(1.0, 0.0)],
-            color_condition: Some(2),
+            soft_constraint: Some(2),
             bonus: None,
         };
         for score in [0.5, -0.5] {

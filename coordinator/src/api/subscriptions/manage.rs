@@ -233,7 +233,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
         .query
         .filter
         .iter()
-        .chain(plan.color_condition())
+        .chain(plan.soft_constraint())
         .cloned()
         .reduce(|a, b| all_of([a, b]));
     Ok(SubscriptionEntry {

@@ -316,7 +316,7 @@ pub struct Fusion {
     pub signals: ::prost::alloc::vec::Vec<Signal>,
     /// The index of a condition retriever. Images that do not satisfy it get a lower score.
     #[prost(uint32, optional, tag = "2")]
-    pub color_condition: ::core::option::Option<u32>,
+    pub soft_constraint: ::core::option::Option<u32>,
     #[prost(message, optional, tag = "3")]
     pub bonus: ::core::option::Option<Bonus>,
 }

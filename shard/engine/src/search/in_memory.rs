@@ -1,5 +1,5 @@
-//! Ranks images whose scores need no vectors: those of a query with only keywords or colors, and keyword matches that
-//! have no embedding.
+//! Ranks images whose scores need no vectors: those of a query with only keywords or conditions, and keyword matches
+//! that have no embedding.
 
 use omma_cluster::plan::fusion;
 use omma_common::topk::TopK;

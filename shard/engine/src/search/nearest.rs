@@ -24,8 +24,8 @@ impl Search<'_> {
         let signals = &self.fusion.signals;
         let (candidate_limit, min_score) = match &signals[..] {
             [signal] => {
-                // A color in the query only lowers the scores of images without that color, so the signal alone must
-                // reach both `min_score` and `min_unboosted_score`.
+                // A soft constraint only lowers scores, so the signal alone must reach both `min_score` and
+                // `min_unboosted_score`.
                 let minimums = goal.min_score.into_iter().chain(self.query.min_unboosted_score);
                 let min_score = minimums.reduce(f32::max);
                 (goal.limit, min_score.map(|min| (min - SCORE_EPSILON) / signal.weight))
@@ -34,11 +34,11 @@ impl Search<'_> {
             _ => (2 * goal.limit + EXTRA_CANDIDATES, None),
         };
 
-        // Run a second search over only the images with the query's color. Otherwise, equally similar images in
-        // other colors could take up all candidates.
-        let color_scope = self.color_matches().map(|matches| scope.intersection(matches));
+        // Run a second search over only the images that satisfy the soft constraint. Otherwise, equally similar
+        // images that fail it could take up all candidates.
+        let preferred_scope = self.preferred_images().map(|matches| scope.intersection(matches));
         let mut candidates_by_doc = BTreeMap::new();
-        for scope in std::iter::once(scope).chain(&color_scope) {
+        for scope in std::iter::once(scope).chain(&preferred_scope) {
             for signal in signals {
                 self.collect_signal(signal, scope, candidate_limit, min_score, &mut candidates_by_doc)?;
             }

@@ -202,9 +202,9 @@ impl<'a> Search<'a> {
             .map(|(field, _)| *field)
     }
 
-    /// The images that satisfy the color condition, if the query has one.
-    pub(super) fn color_matches(&self) -> Option<&'a Selection> {
-        self.filters.conditions.get(&(self.fusion.color_condition? as usize))
+    /// The images that satisfy the soft constraint, if the query has one.
+    pub(super) fn preferred_images(&self) -> Option<&'a Selection> {
+        self.filters.conditions.get(&(self.fusion.soft_constraint? as usize))
     }
 
     /// Looks up a document's image ID in memory. Returns `None` if it is outside `scope` or the requested hash slots.

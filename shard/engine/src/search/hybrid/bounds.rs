@@ -14,15 +14,15 @@ const BISECTION_STEPS: usize = 32;
 pub(super) struct Prior {
     pub(super) keyword_score: Option<f32>,
     pub(super) boost: f32,
-    /// Whether the image satisfies the color condition. True if the query has none.
-    pub(super) has_color: bool,
+    /// Whether the image satisfies the soft constraint. True if the query has none.
+    pub(super) is_preferred: bool,
 }
 
 impl Prior {
     /// Returns the unboosted score of an image whose signals have the weighted sum `similarity`.
     pub(super) fn unboosted_score(self, fusion: &Fusion, mut similarity: f32) -> f32 {
-        if !self.has_color {
-            similarity = fusion::discount_for_missing_color(similarity);
+        if !self.is_preferred {
+            similarity = fusion::demote(similarity);
         }
         match self.keyword_score {
             Some(keyword_score) => fusion::add_keyword_bonus(fusion, similarity, keyword_score),

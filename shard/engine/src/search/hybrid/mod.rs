@@ -61,7 +61,9 @@ impl Search<'_> {
         let prior = |index: usize| Prior {
             keyword_score: keyword_scores[index],
             boost: total_boosts[index],
-            has_color: self.color_matches().is_none_or(|matches| matches.contains(docs[index])),
+            is_preferred: self
+                .preferred_images()
+                .is_none_or(|matches| matches.contains(docs[index])),
         };
         (0..docs.len()).map(prior).collect()
     }
@@ -71,7 +73,7 @@ impl Search<'_> {
         let prior = |keyword_score| Prior {
             keyword_score,
             boost: self.filters.max_boost(),
-            has_color: true,
+            is_preferred: true,
         };
         let Some(keywords) = &self.filters.keywords else {
             return Ok(prior(None));
@@ -99,16 +101,16 @@ impl Search<'_> {
             keywords.scores.select(min..=max)
         });
 
-        // Keyword matches, color matches and all other images each have their own upper bound on the prior.
+        // Keyword matches, preferred images and all other images each have their own upper bound on the prior.
         let mut classes = Vec::new();
         if let Some(matches) = &keyword_matches {
             classes.push((matches, max_prior));
         }
-        if let Some(matches) = self.color_matches() {
+        if let Some(matches) = self.preferred_images() {
             classes.push((matches, with_keyword_score(None)));
         }
         let other_prior = Prior {
-            has_color: self.color_matches().is_none(),
+            is_preferred: self.preferred_images().is_none(),
             ..with_keyword_score(None)
         };
         classes.push((self.filters.allow_list(&self.filters.scope)?, other_prior));

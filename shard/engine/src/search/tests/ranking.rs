@@ -122,7 +122,7 @@ fn random_retrievers(rng: &mut StdRng, limit: usize) -> GroupQuery {
 
     let fusion = query.fusion.as_mut().unwrap();
     if matches!(query.retrievers[0].kind, Some(Kind::Knn(_))) && rng.random_bool(0.2) {
-        fusion.color_condition = Some(query.retrievers.len() as u32);
+        fusion.soft_constraint = Some(query.retrievers.len() as u32);
         query.retrievers.push(plan::filter_retriever(random_filter(rng)));
     }
     if fusion.signals.len() > 1 || rng.random_bool(0.6) {
@@ -183,7 +183,7 @@ fn expected_score(query: &GroupQuery, product: &Product) -> Option<f32> {
     let fusion = query.fusion.as_ref().unwrap();
     let is_found = (0..)
         .zip(&scores)
-        .any(|(n, score)| score.is_some() && fusion.color_condition != Some(n));
+        .any(|(n, score)| score.is_some() && fusion.soft_constraint != Some(n));
     let unboosted = fusion::fuse(fusion, &scores).value;
 
     let strength = |boost: &Boost| match &boost.filter {
