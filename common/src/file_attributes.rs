@@ -65,6 +65,8 @@ pub const FRAME_MAC: &str = "file_proof";
 pub const MISSING_FLAG: &str = "missing";
 /// The file is a symbolic link.
 pub const SYMLINK_FLAG: &str = "link";
+/// The attributes with text about an image's content. Keyword search covers them unless a collection excludes them.
+pub const SEARCHED_BY_DEFAULT: [&str; 5] = ["title", "caption", "keywords", PAGE_TEXT, frames::SUBTITLES];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Type {

@@ -2,15 +2,13 @@
 
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
-use omma_common::file_attributes::PAGE_TEXT;
-use omma_common::frames::SUBTITLES;
+use omma_common::file_attributes::SEARCHED_BY_DEFAULT;
 use omma_proto_internal::v1::KeywordAttribute;
 
 /// The name of the image ID in the public API.
 pub(crate) const PUBLIC_ID: &str = "id";
 /// The attribute with the folder of an image's file.
 pub(crate) const FOLDER: &str = "folder";
-const DEFAULT_ATTRIBUTES: [&str; 7] = [PUBLIC_ID, FOLDER, "title", "caption", "keywords", PAGE_TEXT, SUBTITLES];
 const MAX_WEIGHT: f32 = 100.0;
 
 /// Splits an entry of `Collection.text_attributes`, such as "title^3", into its name and its weight.
@@ -33,8 +31,9 @@ pub fn parse_text_attribute(entry: &str) -> Result<(&str, f32), ApiError> {
 /// Returns the default attributes, the collection's `text_fields` and its `text_attributes`, except for those with a
 /// weight of 0.
 pub fn searched_attributes(text_attributes: &[String], text_fields: &[String]) -> Vec<KeywordAttribute> {
-    let defaults = DEFAULT_ATTRIBUTES
+    let defaults = [PUBLIC_ID, FOLDER]
         .into_iter()
+        .chain(SEARCHED_BY_DEFAULT)
         .chain(text_fields.iter().map(String::as_str));
     let configured = text_attributes
         .iter()
