@@ -7,6 +7,7 @@
 //!
 //! This module only keeps the records. The work itself is done by the jobs of `omma-shard`.
 
+mod duplicates;
 mod history;
 mod queue;
 
@@ -17,22 +18,18 @@ use omma_common::ids::FieldId;
 use omma_proto::v1::{Collection, JobState};
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{
-    CompleteDuplicates, DuplicatesStage, FailJob, JobCount, JobEntry, JobProgress, Metadata, MetadataRejection,
-    ReportJob, SetJobState, SlotRange, StartDeletion, StartDuplicates, StartUpdate,
+    FailJob, JobCount, JobEntry, JobProgress, Metadata, MetadataRejection, ReportJob, SetJobState, SlotRange,
+    StartDeletion, StartUpdate,
 };
 use prost::Message;
 use prost_types::Timestamp;
 
+pub use self::duplicates::{GROUPING_STAGE, finds_duplicates};
+pub(crate) use self::duplicates::{complete_duplicates, start_duplicates};
 use self::queue::Queue;
 use crate::default_field::complete_backfill;
 use crate::effect::{ChangeResult, CommandResult, Effect};
 use crate::subscriptions::has_uid;
-
-/// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
-const MATCHING_STAGE: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
-/// The second stage of finding duplicates, which clusters the copies into duplicate groups. The constant is an
-/// `Option` so that it can be compared with `JobEntry::work` directly.
-pub const GROUPING_STAGE: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 /// Whether a job is done or canceled. A failed job has not ended, because it can be resumed.
 pub fn has_ended(job: &JobEntry) -> bool {
@@ -47,11 +44,6 @@ pub fn is_runnable(job: &JobEntry) -> bool {
 /// Whether a job updates or deletes by filter.
 pub fn has_filter(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)))
-}
-
-/// Whether a job finds duplicates.
-pub fn finds_duplicates(job: &JobEntry) -> bool {
-    matches!(job.work, Some(Work::FindDuplicates(_)))
 }
 
 fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRejection> {
@@ -112,40 +104,6 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
         job_id,
         changed: true,
     })
-}
-
-/// Starts duplicate detection for all images that are currently stored. Paused and failed jobs are replaced.
-///
-/// If such a job is already queued, it is reused. A running job cannot be reused, because it ignores the images that
-/// were written after its start.
-///
-/// # Errors
-/// Fails if the collection does not exist.
-pub(crate) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> CommandResult {
-    let collection = live_collection(metadata, start.collection_uid)?.clone();
-    let queue = Queue::Duplicates(collection.uid);
-    let queued_id = queue
-        .jobs(metadata)
-        .find(|job| job.state() == JobState::Queued)
-        .map(|job| job.id);
-
-    let is_replaced =
-        |job: &JobEntry| queue.contains(job) && matches!(job.state(), JobState::Paused | JobState::Failed);
-    end_matching_jobs(metadata, is_replaced, JobState::Cancelled, start.time);
-
-    let job_id = queued_id.unwrap_or_else(|| add(metadata, &collection, MATCHING_STAGE, start.time));
-    Ok(Effect {
-        collection,
-        job_id,
-        changed: true,
-    })
-}
-
-/// Ends a job that has stored its groups of duplicates.
-pub(crate) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> ChangeResult {
-    let is_completed = |job: &JobEntry| job.id == complete.job_id && job.work == GROUPING_STAGE;
-    end_matching_jobs(metadata, is_completed, JobState::Done, complete.time);
-    Ok(true)
 }
 
 /// Starts the backfill of a field, and returns the ID of its job. A field has one job at a time. If its job is running,

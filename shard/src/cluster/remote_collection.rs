@@ -1,8 +1,6 @@
 //! A client with which a shard node accesses a whole collection, through RPCs to the leaders of all shard groups.
 //!
 //! Each image ID hashes to a *slot*, and each shard group (a Raft group) stores the images of the slots that it owns.
-//! The client reads images, and updates their *duplicate state*: which group of duplicates an image belongs to, and
-//! whether a user has hidden it from search results.
 //!
 //! Failed requests are not retried here: the background job or the coordinator that started the operation retries it.
 
@@ -12,7 +10,6 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use omma_cluster::duplicates::hidden::OrphanedKeys;
 use omma_cluster::plan;
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_cluster::slot::slot_of;
@@ -22,8 +19,8 @@ use omma_common::ids::FieldId;
 use omma_proto::v1::Filter;
 use omma_proto_internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto_internal::v1::{
-    ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetKeptCopiesRequest, Group, GroupHit, GroupImage,
-    GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
+    GetImagesRequest, Group, GroupHit, GroupImage, GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse,
+    Metadata, SearchGroupRequest,
 };
 use omma_server::threads::blocking;
 use tonic::transport::Channel;
@@ -35,7 +32,7 @@ use super::Cluster;
 /// be as large as 1 MB.
 const MAX_THUMBNAILS_PER_REQUEST: usize = 24;
 /// The maximum number of images in any other request.
-const MAX_IMAGES_PER_REQUEST: usize = 128;
+pub(crate) const MAX_IMAGES_PER_REQUEST: usize = 128;
 /// The maximum number of equally scored candidates to consider. Without a limit, the cost of searching for each of many
 /// identical images would be quadratic.
 const MAX_TIES: u32 = 64;
@@ -101,7 +98,7 @@ impl<'a> RemoteCollection<'a> {
             .collect()
     }
 
-    /// Returns the `k` nearest images for each embedding, best first. Hidden duplicates are included.
+    /// Returns the `k` nearest images for each embedding, best first.
     pub(crate) async fn search(
         &self,
         field_id: u32,
@@ -222,56 +219,7 @@ impl<'a> RemoteCollection<'a> {
         .await
     }
 
-    /// Applies changes to the duplicate state of images.
-    pub(crate) async fn change_duplicates(&self, changes: Vec<DuplicateChange>) -> Result<(), ApiError> {
-        let requests = self
-            .batch_by_group(changes, |change| &change.id, MAX_IMAGES_PER_REQUEST)?
-            .into_iter()
-            .map(|(group, changes)| {
-                (
-                    group,
-                    ChangeDuplicatesRequest {
-                        header: self.header_for(group),
-                        changes,
-                        request_id: String::new(),
-                    },
-                )
-            });
-        self.send_to_leaders(requests.collect(), |mut client, request| async move {
-            client.change_duplicates(request).await
-        })
-        .await
-        .map(drop)
-    }
-
-    /// Finds the kept copies that are missing from all shard groups, and returns their content hashes.
-    ///
-    /// A hidden duplicate refers to its kept copy, the visible image that represents it in search results. If the kept
-    /// copy has been deleted, the duplicate is an orphan, and must be shown again.
-    pub(crate) async fn find_orphans(&self) -> Result<OrphanedKeys, ApiError> {
-        let requests = self.groups().into_iter().map(|group| {
-            let header = self.header_for(group);
-            let slots = group.slots.clone();
-            let client = self.requester.client_id();
-            (
-                group,
-                GetKeptCopiesRequest {
-                    header,
-                    slots,
-                    client,
-                    ..Default::default()
-                },
-            )
-        });
-        let responses = self
-            .send_to_leaders(requests.collect(), |mut client, request| async move {
-                client.get_kept_copies(request).await
-            })
-            .await?;
-        Ok(blocking(move || OrphanedKeys::from_responses(&responses)).await)
-    }
-
-    fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
+    pub(crate) fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
         let group_id = group.group_id;
         let slot_assignment_log_index = group.slot_assignment_log_index;
         let now = Some(SystemTime::now().into());
@@ -285,7 +233,7 @@ impl<'a> RemoteCollection<'a> {
     }
 
     /// Partitions `items` by the shard group that owns their image ID, into batches of at most `batch_size` items.
-    fn batch_by_group<T>(
+    pub(crate) fn batch_by_group<T>(
         &self,
         items: Vec<T>,
         id: fn(&T) -> &str,
@@ -317,7 +265,11 @@ impl<'a> RemoteCollection<'a> {
         Ok(batches)
     }
 
-    async fn send_to_leaders<Req: Clone + prost::Name, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+    pub(crate) async fn send_to_leaders<
+        Req: Clone + prost::Name,
+        Res,
+        F: Future<Output = Result<Response<Res>, Status>>,
+    >(
         &self,
         requests: Vec<(&Group, Req)>,
         send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F + Copy,

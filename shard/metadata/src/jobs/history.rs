@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use omma_cluster::tenant;
 use omma_proto_internal::v1::{JobEntry, Metadata};
 
-use super::queue::job_with_duplicate_cursors;
-use super::{finds_duplicates, has_ended};
+use super::duplicates::has_needed_cursors;
+use super::has_ended;
 use crate::lookup::stored_entries;
 
 /// The number of jobs that are kept after they have ended.
@@ -45,11 +45,4 @@ pub(super) fn trim(metadata: &mut Metadata) {
         .map(|(_, id)| id)
         .collect();
     metadata.jobs.retain(|job| !removed_ids.contains(&job.id));
-}
-
-/// Whether `job` records how far its collection has been checked for duplicates. Such a job must be kept, because
-/// duplicate detection is incremental: the next job continues from this job's scan positions (cursors).
-fn has_needed_cursors(metadata: &Metadata, job: &JobEntry) -> bool {
-    let uid = job.collection_uid;
-    finds_duplicates(job) && job_with_duplicate_cursors(metadata, uid).is_some_and(|latest| latest.id == job.id)
 }

@@ -9,8 +9,9 @@
 use std::collections::HashMap;
 
 use omma_proto::v1::JobState;
-use omma_proto_internal::v1::{JobEntry, JobProgress, Metadata};
+use omma_proto_internal::v1::{JobEntry, Metadata};
 
+use super::duplicates::inherit_cursors;
 use super::{finds_duplicates, has_ended, has_filter};
 
 /// A job queue. Each variant holds the UID of its collection. Backfills, which compute a field for existing images,
@@ -68,40 +69,6 @@ pub(super) fn advance(metadata: &mut Metadata) {
         }
 
         job.set_state(JobState::Running);
-        if finds_duplicates(job) && !has_reported_progress(job) {
-            inherit_cursors(metadata, position);
-        }
+        inherit_cursors(metadata, position);
     }
-}
-
-fn has_reported_progress(job: &JobEntry) -> bool {
-    job.parts.iter().any(|part| part.report_time.is_some())
-}
-
-/// Returns the collection's latest duplicate detection job that has reported progress. Its `parts` hold a cursor for
-/// each shard group, up to which the group's images have been checked for duplicates.
-pub(super) fn job_with_duplicate_cursors(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
-    metadata
-        .jobs
-        .iter()
-        .rfind(|job| job.collection_uid == uid && finds_duplicates(job) && has_reported_progress(job))
-}
-
-/// Copies the cursors of the previous duplicate detection job to `metadata.jobs[position]`, so that the new job
-/// continues where the previous job stopped.
-fn inherit_cursors(metadata: &mut Metadata, position: usize) {
-    let Some(previous) = job_with_duplicate_cursors(metadata, metadata.jobs[position].collection_uid) else {
-        return;
-    };
-    let parts = previous
-        .parts
-        .iter()
-        .map(|part| JobProgress {
-            slots: part.slots.clone(),
-            group_id: part.group_id,
-            cursor: part.cursor,
-            ..JobProgress::default()
-        })
-        .collect();
-    metadata.jobs[position].parts = parts;
 }

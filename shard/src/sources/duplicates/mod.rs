@@ -20,6 +20,7 @@ pub(crate) mod kept_copies;
 mod memberships;
 mod quality_signals;
 mod regroup;
+mod remote;
 pub(crate) mod skipped;
 
 pub(crate) use dedup_image::DedupImage;
