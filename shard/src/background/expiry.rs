@@ -2,26 +2,28 @@
 //! so that all replicas delete the same ones.
 //!
 //! A collection can name an *expiry attribute*, which holds the time at which each image expires. A *sweep* is one pass
-//! over a tenant's collections that deletes their expired images.
+//! over a tenant's collections that deletes their expired images. It spares an image that an unfinished update by
+//! filter selects, if that may extend the image's lifetime.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use omma_cluster::slot::SlotSet;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_engine::images::Expiry;
+use omma_common::ids::GroupId;
+use omma_engine::images::{DocId, Expiry};
 use omma_metadata::{MetadataStateMachine, feature_level};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, Metadata};
 use omma_server::threads::blocking;
+use parking_lot::Mutex;
 use prost_types::Timestamp;
 use tokio::sync::Semaphore;
 
 use crate::admission::Admission;
-use crate::jobs::is_being_updated;
+use crate::jobs::PendingUpdates;
 use crate::replicas::{LocalReplica, Replicas};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,12 +34,17 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 const MAX_COMMANDS_PER_SWEEP: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// For each collection and shard group whose last sweep stopped early, the document after which the next one continues.
+/// Otherwise, every sweep would examine the same spared images, and never reach those behind them.
+type Cursors = Mutex<BTreeMap<(u64, GroupId), DocId>>;
+
 /// Periodically deletes expired images. Never returns.
 ///
 /// A sweep may have to wait for its tenant's slow reads and other writes. The sweeps of different tenants therefore run
 /// concurrently, so that a busy tenant does not delay the others.
 pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, admission: &Admission) {
     let permits = &admission.limiters.expiry_sweeps;
+    let cursors = &Cursors::default();
     let mut sweeps = FuturesUnordered::new();
     let mut active_tenants = BTreeSet::new();
     let mut ticks = tokio::time::interval(SWEEP_INTERVAL);
@@ -48,8 +55,10 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
                 active_tenants.remove(&tenant);
             }
             _ = ticks.tick() => {
+                let expiring = expiring_collections(&metadata.current());
+                cursors.lock().retain(|(uid, _), _| expiring.iter().any(|(expiring_uid, _)| expiring_uid == uid));
                 let mut collections_by_tenant = BTreeMap::<u64, Vec<_>>::new();
-                for (uid, attribute) in expiring_collections(&metadata.current()) {
+                for (uid, attribute) in expiring {
                     // The client ID, which is the key for fair queuing, is the ID of the collection's tenant.
                     let tenant = admission.accounts.tenant_id_for_collection(uid);
                     collections_by_tenant.entry(tenant).or_default().push((uid, attribute));
@@ -57,7 +66,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
                 for (tenant, collections) in collections_by_tenant {
                     // Skip a tenant whose previous sweep is still running.
                     if active_tenants.insert(tenant) {
-                        sweeps.push(sweep(metadata, replicas, collections, permits).map(move |()| tenant));
+                        sweeps.push(sweep(metadata, replicas, collections, cursors, permits).map(move |()| tenant));
                     }
                 }
             }
@@ -71,6 +80,7 @@ async fn sweep(
     metadata: &MetadataStateMachine,
     replicas: &Replicas,
     collections: Vec<(u64, String)>,
+    cursors: &Cursors,
     permits: &Semaphore,
 ) {
     let _permit = permits.acquire().await;
@@ -82,7 +92,7 @@ async fn sweep(
                 attribute: attribute.clone(),
                 cutoff,
             };
-            match delete_in_group(metadata, &replica, *uid, &expiry).await {
+            match delete_in_group(metadata, &replica, *uid, &expiry, cursors).await {
                 Ok(0) => {}
                 Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
                 Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "cannot delete expired images"),
@@ -91,15 +101,13 @@ async fn sweep(
     }
 }
 
-/// Returns the UID and the expiry attribute of each collection whose images expire. A collection is left out while an
-/// update by filter that may extend their lifetime has not reached all of them.
+/// Returns the UID and the expiry attribute of each collection whose images expire.
 fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
     metadata
         .collections
         .iter()
         .filter_map(|entry| entry.collection.as_ref())
         .filter(|collection| !collection.expiry_attribute.is_empty())
-        .filter(|collection| !is_being_updated(metadata, collection.uid, &collection.expiry_attribute))
         .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
         .collect()
 }
@@ -110,23 +118,30 @@ async fn delete_in_group(
     replica: &LocalReplica,
     uid: u64,
     expiry: &Expiry,
+    cursors: &Cursors,
 ) -> Result<u64, ApiError> {
+    let cursor_key = (uid, replica.raft.group());
     let mut deleted_count = 0;
     for _ in 0..MAX_COMMANDS_PER_SWEEP {
         let state = replica.state.clone();
+        let current_metadata = metadata.current();
         let expiry = expiry.clone();
         let attribute = expiry.attribute.clone();
+        let cursor = cursors.lock().remove(&cursor_key).unwrap_or(0);
         let find_expired = move || {
-            if state.has_expired_images(uid, &expiry) {
-                // The deletion covers all hash slots that the group can currently write to. Slots that resharding has
-                // made unwritable are skipped without an error, because no slot is required to be writable.
-                let required_slots = SlotSet::default();
-                state.prepare_delete_by_filter(uid, &expiry.filter(), &required_slots)
-            } else {
-                Ok(DeleteRecords::default())
+            if !state.has_expired_images(uid, &expiry) {
+                return Ok((DeleteRecords::default(), None));
             }
+            let updates = PendingUpdates::of_attribute(&current_metadata, uid, &expiry.attribute);
+            state.prepare_delete_by_filter(uid, &expiry.filter(), cursor, &|schema, image| {
+                updates.select(schema, image)
+            })
         };
-        let mut deletion = blocking(find_expired).await?;
+        let (mut deletion, next_cursor) = blocking(find_expired).await?;
+        if let Some(next_cursor) = next_cursor {
+            cursors.lock().insert(cursor_key, next_cursor);
+        }
+        // Stopping at a batch of spared images bounds what they cost while their job is paused.
         if deletion.ids.is_empty() {
             break;
         }

@@ -19,6 +19,7 @@ mod duplicates;
 mod filter_job;
 mod later_writes;
 mod leaderless;
+mod pending_updates;
 mod permits;
 mod preview;
 mod progress;
@@ -47,8 +48,9 @@ use tonic::Code;
 
 use self::duplicates::Grouping;
 pub(crate) use self::later_writes::{announce, order_deletion, order_duplicate_changes, order_write};
+pub(crate) use self::pending_updates::PendingUpdates;
 use self::permits::StepPermits;
-pub(crate) use self::preview::{JobPreview, is_being_updated};
+pub(crate) use self::preview::JobPreview;
 use crate::sources::duplicates::skipped;
 use omma_cluster::slot::slot_set;
 use omma_metadata::feature_level::is_upgraded;

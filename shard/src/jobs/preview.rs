@@ -14,8 +14,7 @@ use omma_common::ids::FieldId;
 use omma_engine::StateError;
 use omma_engine::images::{ImageState, ReadSnapshot, last_job_id, schema_of};
 use omma_index::attributes::matches;
-use omma_metadata::jobs::{has_ended, has_filter};
-use omma_proto_internal::v1::{GroupImage, JobEntry, Metadata, StoredRecord};
+use omma_proto_internal::v1::{GroupImage, StoredRecord};
 
 use super::filter_job::FilterJob;
 use super::later_writes::unfinished_jobs;
@@ -74,14 +73,4 @@ impl JobPreview {
         }
         Ok(Some(image))
     }
-}
-
-/// Whether an unfinished update by filter sets or removes `attribute` in the collection `uid`.
-pub(crate) fn is_being_updated(metadata: &Metadata, uid: u64, attribute: &str) -> bool {
-    let is_unfinished = |job: &&JobEntry| job.collection_uid == uid && has_filter(job) && !has_ended(job);
-    let jobs = metadata.jobs.iter().filter(is_unfinished);
-    let mut updates = jobs.filter_map(|job| FilterJob::decode(job).ok()?.update);
-    updates.any(|update| {
-        update.remove_others || update.set.contains_key(attribute) || update.remove.iter().any(|name| name == attribute)
-    })
 }

@@ -168,3 +168,44 @@ async fn an_image_does_not_expire_if_a_job_that_keeps_it_was_accepted_in_time() 
     ensure!(image.attributes.is_empty(), "{image:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_update_delays_the_expiry_of_only_the_images_that_it_selects() -> Result<()> {
+    let home = Home::start("expiry_and_selection").await?;
+    let omma = home.client().await?;
+    home.expect_success("collection create -c photos --expiry-attribute until", "")?;
+    home.expect_success("index pictures", "6 new")?;
+    let gate = hold_jobs(&omma, "photos").await?;
+
+    let until = timestamp((SystemTime::now() + Duration::from_secs(10)).into());
+    let expire = |id, owner| attribute_update(id, [("until", until.clone()), ("owner", string(owner))]);
+    let updates = vec![expire("0.jpg", "ann"), expire("1.jpg", "bob")];
+    for update in omma.update_attributes("photos", updates).await? {
+        update.result?;
+    }
+    let keep = UpdateMatchingImagesRequest {
+        collection: "photos".into(),
+        filter: Some(filter::equals("owner", string("ann"))),
+        remove: vec!["until".into()],
+        ..Default::default()
+    };
+    let job_id = omma.start_update(keep).await?.job_id;
+    // The job's filter matches this image too, but the write comes after the job.
+    let later_write = vec![expire("2.jpg", "ann")];
+    omma.update_attributes("photos", later_write).await?.remove(0).result?;
+
+    let sweep = async {
+        while omma.get_collection("photos").await?.image_count() > 4 {
+            sleep(Duration::from_millis(100)).await;
+        }
+        anyhow::Ok(())
+    };
+    timeout(TIMEOUT, sweep).await??;
+    omma.cancel_job(gate).await?;
+    omma.wait_for_job(job_id, |_| {}).await?;
+
+    let image = omma.get_image("photos", "0.jpg", &ReadOptions::default()).await?;
+    assert_eq!(image.attributes, [("owner".to_owned(), string("ann"))].into());
+    assert_eq!(omma.get_collection("photos").await?.image_count(), 4);
+    Ok(())
+}

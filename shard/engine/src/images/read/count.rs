@@ -14,13 +14,15 @@ use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, FacetValue};
 use omma_proto::attributes::string;
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
-use omma_proto_internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals, RarerValues, StoredRecord, ValueKeys};
+use omma_proto_internal::v1::{
+    CountGroupResponse, DeleteRecords, FieldTotals, RarerValues, StoredRecord, StoredSchema, ValueKeys,
+};
 use prost::Message;
 
 use super::snapshot::ReadSnapshot;
 use crate::error::StateError;
 use crate::images::state::ImageState;
-use crate::images::{DocId, Expiry};
+use crate::images::{DocId, Document, Expiry};
 
 /// The number of most frequent values that are returned in full for one attribute.
 const MAX_FACET_VALUES: usize = 1000;
@@ -118,39 +120,46 @@ impl ImageState {
         Ok(response)
     }
 
-    /// Returns a command that deletes up to `MAX_DELETES_PER_COMMAND` images that match `filter` and are in writable
-    /// slots.
+    /// Examines up to `MAX_DELETES_PER_COMMAND` images that match `filter`, are in writable slots, and follow the
+    /// document `cursor`. Returns a command that deletes them, except for those that `is_spared` accepts, and the next
+    /// cursor if more images follow. `is_spared` sees the values of an image's filterable fields.
     ///
     /// The command skips any image that changes before the command is applied.
     ///
     /// # Errors
-    /// Fails if the collection is dropped, any of `owned_slots` is not writable, or the table cannot be read.
+    /// Fails if the collection is dropped, or the table cannot be read.
     pub fn prepare_delete_by_filter(
         &self,
         uid: u64,
         filter: &Filter,
-        owned_slots: &SlotSet,
-    ) -> Result<DeleteRecords, StateError> {
+        cursor: DocId,
+        is_spared: &dyn Fn(&StoredSchema, &Document) -> bool,
+    ) -> Result<(DeleteRecords, Option<DocId>), StateError> {
         let (snapshot, selection) = self.snapshot_and_select(uid, None, |evaluator| {
             evaluator.select_ignoring_expiry_and_slots(filter)
         })?;
-        snapshot.ensure_slots_writable(owned_slots)?;
 
         let images = snapshot.images();
         let mut command = DeleteRecords::default();
-        for doc in selection.keys() {
-            if command.ids.len() == MAX_DELETES_PER_COMMAND {
-                break;
+        let mut examined_count = 0;
+        for doc in selection.keys_after(cursor) {
+            if examined_count == MAX_DELETES_PER_COMMAND {
+                return Ok((command, Some(doc - 1)));
             }
             let record = images.existing_record(doc)?;
-            if snapshot.view.slots.is_writable(slot_of(&record.id)) {
-                let document = images.load_document(doc, record, stored::filterable_field_ids(images.schema()))?;
+            if !snapshot.view.slots.is_writable(slot_of(&record.id)) {
+                continue;
+            }
+
+            examined_count += 1;
+            let document = images.load_document(doc, record, stored::filterable_field_ids(images.schema()))?;
+            if !is_spared(images.schema(), &document) {
                 // This hash changes when the image does, which lets the command skip images that have changed since.
                 command.versions.push(document.versions_digest(images.schema()));
                 command.ids.push(document.record.id);
             }
         }
-        Ok(command)
+        Ok((command, None))
     }
 
     /// Finds up to `limit` images in `slots` that match `filter`, after the document `cursor`.

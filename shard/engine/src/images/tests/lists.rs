@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use omma_cluster::attribute_order::{Direction, LAST_SORT_VALUE, sort_value};
 use omma_cluster::plan::Collapser;
 use omma_cluster::schema::built_in::ATTRIBUTES;
-use omma_cluster::slot::{SLOT_COUNT, SlotSet};
 use omma_common::attribute_keys::{members, value_key};
 use omma_common::topk::compare_by_rank;
 use omma_index::attributes::matches;
@@ -279,22 +278,19 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     apply(&state, 1, upsert(0..3, 0, &mut rng));
-    let all: SlotSet = (0..SLOT_COUNT).collect();
-    let found = state.prepare_delete_by_filter(UID, &Filter::default(), &all).unwrap();
+    let find_all = || {
+        let found = state.prepare_delete_by_filter(UID, &Filter::default(), 0, &|_, _| false);
+        found.unwrap().0
+    };
+    let found = find_all();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
     apply(&state, 2, upsert(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!(outcome.deleted_count, 2);
-    assert_eq!(
-        state
-            .prepare_delete_by_filter(UID, &Filter::default(), &all)
-            .unwrap()
-            .ids,
-        ["i001"]
-    );
+    assert_eq!(find_all().ids, ["i001"]);
 
     // An update keeps the document, but the image may no longer satisfy the filter.
-    let found = state.prepare_delete_by_filter(UID, &Filter::default(), &all).unwrap();
+    let found = find_all();
     apply(
         &state,
         4,
@@ -304,4 +300,24 @@ fn a_delete_keeps_images_that_were_replaced_since() {
         ),
     );
     assert_eq!(apply(&state, 5, Command::Delete(found)).deleted_count, 0);
+}
+
+#[test]
+fn a_delete_continues_past_a_full_batch_of_spared_images() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
+    let state = open(&dir);
+    apply(&state, 1, upsert(0..600, 0, &mut rng));
+    apply(&state, 2, upsert(600..1002, 0, &mut rng));
+    let find_after = |cursor| {
+        let found =
+            state.prepare_delete_by_filter(UID, &Filter::default(), cursor, &|_, image| image.record.id != "i1000");
+        found.unwrap()
+    };
+
+    let (first, cursor) = find_after(0);
+    assert_eq!(first.ids, [""; 0]);
+    let (second, cursor) = find_after(cursor.unwrap());
+    assert_eq!(second.ids, ["i1000"]);
+    assert_eq!(cursor, None);
 }
