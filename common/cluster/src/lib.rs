@@ -5,7 +5,7 @@
 //! |---|---|
 //! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`reports`], [`model_files`] |
 //! | Search | [`plan`], [`attribute_order`] |
-//! | Cluster | [`slot`], [`generation`], [`tenant`], [`job_counts`] |
+//! | Cluster | [`uid`], [`slot`], [`generation`], [`tenant`], [`job_counts`] |
 //!
 //! # Example
 //!
@@ -28,3 +28,4 @@ pub mod reports;
 pub mod schema;
 pub mod slot;
 pub mod tenant;
+pub mod uid;

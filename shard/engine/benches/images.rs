@@ -10,6 +10,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use omma_cluster::embeddings::Embeddings;
 use omma_cluster::plan;
+use omma_cluster::uid::CollectionUid;
 use omma_common::vector::to_bytes;
 use omma_engine::images::{ImageState, IndexingConfig, command};
 use omma_engine::search::{SearchOptions, execute};
@@ -25,7 +26,7 @@ mod vectors;
 use schema::{FIELD, one_vector};
 use vectors::clustered;
 
-const UID: u64 = 7;
+const UID: CollectionUid = CollectionUid(7);
 const DIMENSION: usize = 512;
 const IMAGE_COUNT: usize = 3_000;
 const CACHE_BYTES: usize = 256 << 20;

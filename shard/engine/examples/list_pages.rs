@@ -11,6 +11,7 @@ use bytes::Bytes;
 use omma_cluster::embeddings::Embeddings;
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::values;
+use omma_cluster::uid::CollectionUid;
 use omma_engine::StateError;
 use omma_engine::images::{ImageState, IndexingConfig, ListOptions, command};
 use omma_proto::v1::attribute_value::Kind;
@@ -26,7 +27,7 @@ use omma_raft::store::Store;
 mod schema;
 use schema::{FIELD, one_vector};
 
-const UID: u64 = 7;
+const UID: CollectionUid = CollectionUid(7);
 const DIMENSION: usize = 4;
 const IMAGES_PER_COMMAND: u64 = 1_000;
 const PAGE_SIZE: usize = 100;

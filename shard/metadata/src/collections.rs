@@ -4,6 +4,7 @@
 //! search uses if it names none.
 
 use omma_cluster::schema::Schema;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::check_collection_name;
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::{CollectionEntry, Metadata, MetadataRejection, UpdateCollection};
@@ -30,7 +31,7 @@ pub(crate) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
 
     let uid = metadata.next_collection_uid;
     let next_uid = uid.checked_add(1).ok_or(MetadataRejection::Invalid)?;
-    let mut entry = entry_without_fields(&requested, uid);
+    let mut entry = entry_without_fields(&requested, CollectionUid(uid));
     for field in requested.fields {
         fields::insert(&mut entry, &metadata.models, field)?;
     }
@@ -63,9 +64,9 @@ pub(crate) fn position_for_new_name(metadata: &Metadata, name: &str) -> Result<u
 
 /// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to
 /// responses.
-fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
+fn entry_without_fields(requested: &Collection, uid: CollectionUid) -> CollectionEntry {
     let collection = Collection {
-        uid,
+        uid: uid.0,
         fields: Vec::new(),
         image_count: Default::default(),
         thumbnail_bytes: Default::default(),

@@ -9,6 +9,7 @@
 //! collection's UID, which never changes, so they replicate and reshard a retained collection like any other. They drop
 //! its images only after the state `purging` has been committed. An undelete therefore recovers all images, or fails.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::{
     DeleteCollection, DeletedCollectionEntry, DeletedCollectionSelector, Metadata, MetadataRejection, PurgeCollection,
@@ -25,19 +26,19 @@ fn collection_of(deleted: &DeletedCollectionEntry) -> Option<&Collection> {
 }
 
 /// Returns the UID of a deleted collection.
-pub fn uid_of(deleted: &DeletedCollectionEntry) -> u64 {
-    collection_of(deleted).map_or(0, |collection| collection.uid)
+pub fn uid_of(deleted: &DeletedCollectionEntry) -> CollectionUid {
+    collection_of(deleted).map(Collection::uid).unwrap_or_default()
 }
 
 /// Whether a request for the collection `uid` must be rejected because of a deletion. `live_at_version` is the
 /// metadata version at which the request's sender saw the collection live. If `metadata` is older than that, any
 /// deletion that it lists has since been undone.
-pub fn is_deleted_since(metadata: &Metadata, uid: u64, live_at_version: u64) -> bool {
+pub fn is_deleted_since(metadata: &Metadata, uid: CollectionUid, live_at_version: u64) -> bool {
     live_at_version < metadata.version && is_listed_as_deleted(metadata, uid)
 }
 
 /// Whether the collection `uid` is among the deleted collections that `metadata` still lists.
-pub fn is_listed_as_deleted(metadata: &Metadata, uid: u64) -> bool {
+pub fn is_listed_as_deleted(metadata: &Metadata, uid: CollectionUid) -> bool {
     metadata.deleted_collections.binary_search_by_key(&uid, uid_of).is_ok()
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn delete(metadata: &mut Metadata, deletion: DeleteCollection) -> Com
     let position = collection_position(metadata, name).map_err(|_| MetadataRejection::CollectionNotFound)?;
     let collection = metadata.collections[position].collection.clone().unwrap_or_default();
 
-    let suspended_jobs = jobs::suspend(metadata, collection.uid, deletion.time);
+    let suspended_jobs = jobs::suspend(metadata, collection.uid(), deletion.time);
     let entry = metadata.collections.remove(position);
     metadata.deleted_collections.push(DeletedCollectionEntry {
         entry: Some(entry),
@@ -76,7 +77,7 @@ pub(crate) fn delete(metadata: &mut Metadata, deletion: DeleteCollection) -> Com
 fn select(metadata: &Metadata, selector: &DeletedCollectionSelector) -> Result<usize, MetadataRejection> {
     let is_match = |collection: &Collection| {
         collection.name == selector.name
-            && (selector.uid == 0 || selector.uid == collection.uid)
+            && (selector.uid == 0 || selector.uid() == collection.uid())
             && selector
                 .tenant
                 .as_ref()
@@ -146,7 +147,7 @@ pub(crate) fn purge_expired(metadata: &mut Metadata, purge: PurgeExpiredCollecti
 /// # Errors
 /// `StaleEpoch` (the command is outdated) if a newer group exists, which may still have images of the collection.
 pub(crate) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> CommandResult {
-    let uid = remove.collection_uid;
+    let uid = remove.uid();
     let is_purged = |deleted: &DeletedCollectionEntry| deleted.purging && uid_of(deleted) == uid;
     let Some(position) = metadata.deleted_collections.iter().position(is_purged) else {
         // A concurrent purge has already removed it.
@@ -161,8 +162,8 @@ pub(crate) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Comm
     }
 
     let deleted = metadata.deleted_collections.remove(position);
-    metadata.jobs.retain(|job| job.collection_uid != uid);
-    metadata.subscriptions.retain(|entry| entry.collection_uid != uid);
+    metadata.jobs.retain(|job| job.uid() != uid);
+    metadata.subscriptions.retain(|entry| entry.uid() != uid);
     crate::erasure::request_after_purge(metadata);
 
     let collection = collection_of(&deleted).cloned().unwrap_or_default();

@@ -8,6 +8,7 @@
 
 use omma_cluster::schema::built_in::LAST_RESERVED_ID;
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_common::models::supports_vector_space;
@@ -227,7 +228,7 @@ pub(crate) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
 pub(crate) fn replace_map(metadata: &mut Metadata, replace: ReplaceMap) -> ChangeResult {
     let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
     let collection = collections
-        .find(|collection| collection.uid == replace.collection_uid)
+        .find(|collection| collection.uid() == replace.uid())
         .ok_or(MetadataRejection::StaleEpoch)?;
     let is_expected = |field: &Field| {
         let has_digest = field
@@ -272,7 +273,7 @@ pub(crate) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         .field_by_name(&drop.field)
         .ok_or(MetadataRejection::FieldNotFound)?;
 
-    let has_subscription = subscriptions::collection_subscriptions(metadata, old_collection.uid)
+    let has_subscription = subscriptions::collection_subscriptions(metadata, old_collection.uid())
         .iter()
         .any(|entry| entry.field_id == field.id);
     let has_dependent_field = schema
@@ -307,8 +308,7 @@ pub(crate) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     live_entry(metadata, &drop.collection)?.collection = Some(collection.clone());
 
     let backfills_dropped_field = |job: &JobEntry| {
-        job.collection_uid == old_collection.uid
-            && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
+        job.uid() == old_collection.uid() && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
     };
     jobs::end_matching_jobs(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
     Ok(Effect::changed(collection))

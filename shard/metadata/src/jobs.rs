@@ -14,6 +14,7 @@ mod queue;
 use bytes::Bytes;
 use omma_cluster::job_counts;
 use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_ranges, slot_set};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_proto::v1::{Collection, JobState};
 use omma_proto_internal::v1::job_entry::Work;
@@ -46,12 +47,12 @@ pub fn has_filter(job: &JobEntry) -> bool {
     matches!(job.work, Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)))
 }
 
-fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRejection> {
+fn live_collection(metadata: &Metadata, uid: CollectionUid) -> Result<&Collection, MetadataRejection> {
     metadata
         .collections
         .iter()
         .flat_map(|entry| &entry.collection)
-        .find(|collection| collection.uid == uid)
+        .find(|collection| collection.uid() == uid)
         .ok_or(MetadataRejection::CollectionNotFound)
 }
 
@@ -74,7 +75,7 @@ pub(crate) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> C
         .filter(|filter| filter.condition.is_some())
         .ok_or(MetadataRejection::Invalid)?;
     let work = Work::DeleteMatching(filter.encode_to_vec().into());
-    start_by_filter(metadata, start.collection_uid, work, start.time)
+    start_by_filter(metadata, start.uid(), work, start.time)
 }
 
 /// Queues a job that updates the images matching a filter.
@@ -83,10 +84,10 @@ pub(crate) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> C
 /// Fails if the collection does not exist.
 pub(crate) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> CommandResult {
     let work = Work::UpdateMatching(start.update);
-    start_by_filter(metadata, start.collection_uid, work, start.time)
+    start_by_filter(metadata, start.uid(), work, start.time)
 }
 
-fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> CommandResult {
+fn start_by_filter(metadata: &mut Metadata, uid: CollectionUid, work: Work, time: Option<Timestamp>) -> CommandResult {
     let collection = live_collection(metadata, uid)?.clone();
 
     // A new job replaces a failed job with the same work, if the failed job is the last in the queue. Otherwise the
@@ -115,7 +116,7 @@ pub(crate) fn start_backfill(
     time: Option<Timestamp>,
 ) -> u64 {
     let backfills_this_field =
-        |job: &JobEntry| job.collection_uid == collection.uid && job.work == Some(Work::Backfill(field_id));
+        |job: &JobEntry| job.uid() == collection.uid() && job.work == Some(Work::Backfill(field_id));
     let running_job = metadata
         .jobs
         .iter()
@@ -180,12 +181,11 @@ pub(crate) fn end_matching_jobs(
 
 /// Stops the jobs of a deleted collection. Removes and returns its unfinished backfills, and cancels its other jobs, so
 /// that undeleting a collection never resumes a job that updates or deletes its images.
-pub(crate) fn suspend(metadata: &mut Metadata, uid: u64, time: Option<Timestamp>) -> Vec<JobEntry> {
-    let is_unfinished_backfill = |job: &mut JobEntry| {
-        job.collection_uid == uid && !has_ended(job) && matches!(job.work, Some(Work::Backfill(_)))
-    };
+pub(crate) fn suspend(metadata: &mut Metadata, uid: CollectionUid, time: Option<Timestamp>) -> Vec<JobEntry> {
+    let is_unfinished_backfill =
+        |job: &mut JobEntry| job.uid() == uid && !has_ended(job) && matches!(job.work, Some(Work::Backfill(_)));
     let backfills = metadata.jobs.extract_if(.., is_unfinished_backfill).collect();
-    end_matching_jobs(metadata, |job| job.collection_uid == uid, JobState::Cancelled, time);
+    end_matching_jobs(metadata, |job| job.uid() == uid, JobState::Cancelled, time);
     backfills
 }
 
@@ -194,7 +194,7 @@ pub(crate) fn reinstate(metadata: &mut Metadata, collection: &Collection, suspen
     metadata.jobs.extend(suspended_jobs);
     metadata.jobs.sort_by_key(|job| job.id);
     for job in &mut metadata.jobs {
-        if job.collection_uid == collection.uid {
+        if job.uid() == collection.uid() {
             job.collection.clone_from(&collection.name);
         }
     }
@@ -253,7 +253,7 @@ pub(crate) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
     }
 
     // A queued duplicate detection job would continue the same work and hit the same error, so it fails too.
-    let duplicates_queue = finds_duplicates(job).then_some(Queue::Duplicates(job.collection_uid));
+    let duplicates_queue = finds_duplicates(job).then_some(Queue::Duplicates(job.uid()));
     for job in &mut metadata.jobs {
         let is_successor = job.state() == JobState::Queued && duplicates_queue.is_some_and(|queue| queue.contains(job));
         if job.id == fail.job_id || is_successor {
@@ -348,7 +348,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
             return;
         }
 
-        let uid = job.collection_uid;
+        let uid = job.uid();
         if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
             complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);

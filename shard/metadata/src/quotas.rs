@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::{Collection, Field};
 use omma_proto_internal::v1::job_entry::Work;
@@ -192,9 +193,9 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
     for alias in &metadata.aliases {
         *alias_counts.entry(&alias.collection).or_default() += 1;
     }
-    let mut unfinished_jobs: HashMap<u64, Vec<&JobEntry>> = HashMap::new();
+    let mut unfinished_jobs: HashMap<CollectionUid, Vec<&JobEntry>> = HashMap::new();
     for job in metadata.jobs.iter().filter(|job| !jobs::has_ended(job)) {
-        unfinished_jobs.entry(job.collection_uid).or_default().push(job);
+        unfinished_jobs.entry(job.uid()).or_default().push(job);
     }
 
     let mut usages = Vec::new();
@@ -203,8 +204,8 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
             collection,
             // A live collection comes first, and takes the aliases of its name. Deleted collections have none.
             alias_count: alias_counts.remove(collection.name.as_str()).unwrap_or(0),
-            unfinished_jobs: unfinished_jobs.remove(&collection.uid).unwrap_or_default(),
-            subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid),
+            unfinished_jobs: unfinished_jobs.remove(&collection.uid()).unwrap_or_default(),
+            subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid()),
         };
         let usage = RESOURCES.map(|resource| (resource.amount)(&resources) as u64);
         usages.push((collection, usage));

@@ -4,6 +4,7 @@
 //! continue a deletion that they canceled.
 
 use omma_cluster::generation::{append_generation, generation_of};
+use omma_cluster::uid::HasUid;
 use omma_common::ids::GroupId;
 use omma_proto::v1::{JobState, NodeState};
 use omma_proto_internal::v1::job_entry::Work;
@@ -71,7 +72,7 @@ fn merge_collection(metadata: &mut Metadata, mut newer: CollectionEntry) {
         entry
             .collection
             .as_ref()
-            .is_some_and(|known| known.uid == collection.uid)
+            .is_some_and(|known| known.uid() == collection.uid())
     };
     let mut entries = metadata.collections.iter_mut().chain(deleted_entries);
     if let Some(entry) = entries.find(has_same_uid) {
@@ -85,7 +86,7 @@ fn merge_collection(metadata: &mut Metadata, mut newer: CollectionEntry) {
         return;
     }
 
-    metadata.next_collection_uid = metadata.next_collection_uid.max(collection.uid.saturating_add(1));
+    metadata.next_collection_uid = metadata.next_collection_uid.max(collection.uid().next().0);
     let position = loop {
         match collections::position_for_new_name(metadata, &collection.name) {
             Ok(position) => break position,

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use omma_cluster::uid::HasUid;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::v1::Collection;
 use omma_proto_internal::v1::metadata_command::Command;
@@ -49,7 +50,7 @@ pub(crate) fn find_original(
 fn with_current_settings(metadata: &Metadata, mut request: RememberedRequest) -> RememberedRequest {
     let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
     if let Some(remembered) = &mut request.collection
-        && let Some(current) = collections.find(|collection| collection.uid == remembered.uid)
+        && let Some(current) = collections.find(|collection| collection.uid() == remembered.uid())
     {
         remembered.synonyms.clone_from(&current.synonyms);
         remembered.attribute_types.clone_from(&current.attribute_types);

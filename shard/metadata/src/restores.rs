@@ -4,6 +4,7 @@
 //! A *subscription* is a stored query that is matched against new writes.
 
 use omma_cluster::schema::{self, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::backup::unfinished_restore;
 use omma_common::ids::FieldId;
 use omma_proto::v1::{Collection, RestoreStatus};
@@ -86,7 +87,7 @@ pub(crate) fn finish(metadata: &mut Metadata, finish: &FinishRestore) -> Command
     let entry = metadata
         .collections
         .iter_mut()
-        .find(|entry| subscriptions::has_uid(entry, finish.collection_uid))
+        .find(|entry| subscriptions::has_uid(entry, finish.uid()))
         .ok_or(MetadataRejection::CollectionNotFound)?;
     let collection = entry.collection.get_or_insert_default();
     let status = collection
@@ -106,9 +107,9 @@ pub(crate) fn finish(metadata: &mut Metadata, finish: &FinishRestore) -> Command
 /// Rejects a command that would start a job in a collection, or change its fields, while its restore is unfinished.
 pub(crate) fn check_command(metadata: &Metadata, command: &Command) -> Result<(), MetadataRejection> {
     let is_target = |collection: &Collection| match command {
-        Command::StartUpdate(start) => start.collection_uid == collection.uid,
-        Command::StartDeletion(start) => start.collection_uid == collection.uid,
-        Command::StartDuplicates(start) => start.collection_uid == collection.uid,
+        Command::StartUpdate(start) => start.uid() == collection.uid(),
+        Command::StartDeletion(start) => start.uid() == collection.uid(),
+        Command::StartDuplicates(start) => start.uid() == collection.uid(),
         Command::AddField(add) => add.collection == collection.name,
         Command::DropField(drop) => drop.collection == collection.name,
         _ => false,
@@ -122,13 +123,14 @@ pub(crate) fn check_command(metadata: &Metadata, command: &Command) -> Result<()
 
 #[cfg(test)]
 mod tests {
+    use omma_cluster::uid::CollectionUid;
     use omma_proto_internal::v1::metadata_outcome::Outcome;
     use omma_proto_internal::v1::{AddField, DropField, StartDeletion, StartDuplicates, StartUpdate};
 
     use super::*;
     use crate::testing;
 
-    const UID: u64 = 1;
+    const UID: CollectionUid = CollectionUid(1);
 
     fn begin_command(backup_id: &str) -> Command {
         Command::RestoreCollection(RestoreCollection {
@@ -140,7 +142,7 @@ mod tests {
 
     fn finish_command(backup_id: &str) -> Command {
         Command::FinishRestore(FinishRestore {
-            collection_uid: UID,
+            collection_uid: UID.0,
             backup_id: backup_id.into(),
         })
     }
@@ -178,15 +180,15 @@ mod tests {
     fn jobs_and_field_changes_wait_for_the_end_of_a_restore() {
         let commands = [
             Command::StartUpdate(StartUpdate {
-                collection_uid: UID,
+                collection_uid: UID.0,
                 ..Default::default()
             }),
             Command::StartDeletion(StartDeletion {
-                collection_uid: UID,
+                collection_uid: UID.0,
                 ..Default::default()
             }),
             Command::StartDuplicates(StartDuplicates {
-                collection_uid: UID,
+                collection_uid: UID.0,
                 ..Default::default()
             }),
             Command::AddField(AddField {

@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_proto_internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
@@ -20,34 +21,30 @@ const RETENTION_SECONDS: Range<i64> = 1..1 << 32;
 const NO_FIELD: u32 = 0;
 
 /// Returns the positions of a collection's subscriptions in the list.
-fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
-    let lower_bound = |uid| {
-        metadata
-            .subscriptions
-            .partition_point(|entry| entry.collection_uid < uid)
-    };
-    lower_bound(uid)..lower_bound(uid.saturating_add(1))
+fn positions(metadata: &Metadata, uid: CollectionUid) -> Range<usize> {
+    let lower_bound = |uid| metadata.subscriptions.partition_point(|entry| entry.uid() < uid);
+    lower_bound(uid)..lower_bound(uid.next())
 }
 
 /// Returns the subscriptions of a collection, ordered by ID.
-pub fn collection_subscriptions(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
+pub fn collection_subscriptions(metadata: &Metadata, uid: CollectionUid) -> &[SubscriptionEntry] {
     &metadata.subscriptions[positions(metadata, uid)]
 }
 
 /// Whether `entry` holds the collection with this UID.
-pub fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
+pub fn has_uid(entry: &CollectionEntry, uid: CollectionUid) -> bool {
     entry
         .collection
         .as_ref()
-        .is_some_and(|collection| collection.uid == uid)
+        .is_some_and(|collection| collection.uid() == uid)
 }
 
 /// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was purged.
-pub fn last_subscription_id(metadata: &Metadata, uid: u64) -> Option<u64> {
+pub fn last_subscription_id(metadata: &Metadata, uid: CollectionUid) -> Option<u64> {
     match stored_entries(metadata).find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
         // The collection is newer than this metadata, so none of its subscriptions are known yet.
-        None if uid >= metadata.next_collection_uid => Some(0),
+        None if uid.0 >= metadata.next_collection_uid => Some(0),
         None => None,
     }
 }
@@ -76,7 +73,7 @@ pub(crate) fn quota_bytes(entry: &SubscriptionEntry) -> usize {
 /// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
 /// collection's subscriptions would exceed their limits.
 pub(crate) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
-    let uid = new_entry.collection_uid;
+    let uid = new_entry.uid();
     let position = metadata
         .collections
         .iter()
@@ -141,7 +138,7 @@ fn validate(new_entry: &SubscriptionEntry, entry: &CollectionEntry) -> Result<()
 /// # Errors
 /// Fails if [`create`] does.
 pub(crate) fn restore(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
-    for existing in collection_subscriptions(metadata, new_entry.collection_uid) {
+    for existing in collection_subscriptions(metadata, new_entry.uid()) {
         let identical = SubscriptionEntry {
             id: existing.id,
             ..new_entry.clone()
@@ -158,7 +155,7 @@ pub(crate) fn restore(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> 
 /// # Errors
 /// Fails if the collection has no subscription with this name.
 pub(crate) fn delete(metadata: &mut Metadata, delete: &DeleteSubscription) -> ChangeResult {
-    let position = positions(metadata, delete.collection_uid)
+    let position = positions(metadata, delete.uid())
         .find(|position| subscription_name(&metadata.subscriptions[*position]) == delete.name)
         .ok_or(MetadataRejection::SubscriptionNotFound)?;
     metadata.subscriptions.remove(position);

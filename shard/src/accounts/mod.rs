@@ -2,8 +2,6 @@
 //! ([`write_cost`]).
 //!
 //! Cluster-wide resources, such as jobs, are counted by [`omma_metadata::quotas`].
-//!
-//! `uid` is the unique numeric ID of a collection.
 
 pub(crate) mod storage;
 pub(crate) mod write_cost;
@@ -12,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use omma_cluster::tenant;
+use omma_cluster::uid::CollectionUid;
 use omma_common::error::ApiError;
 use omma_common::ids::NodeId;
 use omma_metadata::MetadataStateMachine;
@@ -48,7 +47,7 @@ impl TenantAccounts {
         }
     }
 
-    fn with_collection<T>(&self, uid: u64, read: impl FnOnce(&CollectionEntry) -> T) -> Option<T> {
+    fn with_collection<T>(&self, uid: CollectionUid, read: impl FnOnce(&CollectionEntry) -> T) -> Option<T> {
         self.metadata
             .current()
             .collections
@@ -59,9 +58,9 @@ impl TenantAccounts {
 
     /// Returns the ID of the tenant that owns the collection `uid`, or `uid` itself if the collection is unknown. The
     /// node's work queues use this ID to share their capacity fairly among tenants.
-    pub(crate) fn tenant_id_for_collection(&self, uid: u64) -> u64 {
+    pub(crate) fn tenant_id_for_collection(&self, uid: CollectionUid) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
-            .unwrap_or(uid)
+            .unwrap_or(uid.0)
     }
 
     /// Replaces the report of `node`, and removes all expired reports.
@@ -91,7 +90,11 @@ impl TenantAccounts {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED`, `MEMORY_FULL` or `DISK_FULL` if the tenant has reached a limit on one of those nodes.
-    pub(crate) fn check_storage_limits(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
+    pub(crate) fn check_storage_limits(
+        &self,
+        uid: CollectionUid,
+        is_affected: impl Fn(NodeId) -> bool,
+    ) -> Result<(), ApiError> {
         let reports = self.reports.lock();
         for (node, report) in reports.iter() {
             let tenant_violation = self.with_collection(uid, |entry| {

@@ -1,7 +1,7 @@
 //! Admission control: delays or rejects requests before they cause work, if the node or the tenant lacks the resources.
 //!
-//! `uid` is the unique numeric ID of a collection. `client` identifies the tenant, API key or network address behind a
-//! request, so that the node can share its resources fairly.
+//! `client` identifies the tenant, API key or network address behind a request, so that the node can share its
+//! resources fairly.
 
 mod metadata_changes;
 mod peer_pressure;
@@ -9,6 +9,7 @@ mod peer_pressure;
 use std::sync::Arc;
 use std::time::Duration;
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry;
@@ -52,7 +53,7 @@ impl Admission {
     pub(crate) async fn check_can_store(
         &self,
         replica: &LocalReplica,
-        uid: u64,
+        uid: CollectionUid,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
         self.check_capacity(replica, uid, deadline).await?;
@@ -64,7 +65,7 @@ impl Admission {
     pub(crate) async fn check_capacity(
         &self,
         replica: &LocalReplica,
-        uid: u64,
+        uid: CollectionUid,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
         self.check_disk_and_memory(replica)?;
@@ -74,7 +75,7 @@ impl Admission {
 
     /// Delays an upsert of `image_count` images if the node is serving searches, and the collection is being loaded
     /// faster than `--bulk-rate-per-core` allows.
-    pub(crate) async fn pace_upsert(&self, uid: u64, image_count: usize, deadline: Deadline) {
+    pub(crate) async fn pace_upsert(&self, uid: CollectionUid, image_count: usize, deadline: Deadline) {
         let budget = &self.cluster.config.background;
         let delay = budget.reserve_write(uid, image_count, max_write_delay(deadline));
         if !delay.is_zero() {

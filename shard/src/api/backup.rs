@@ -1,5 +1,6 @@
 //! Creates and reads backup snapshots.
 
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto_internal::v1::{
@@ -22,10 +23,7 @@ impl ShardApi {
     /// as a request of this client. Returns 0 if the header is missing, in which case `begin_read` rejects the request.
     fn backup_client_id(&self, header: Option<&GroupRequestHeader>) -> u64 {
         header.map_or(0, |header| {
-            self.node
-                .admission
-                .accounts
-                .tenant_id_for_collection(header.collection_uid)
+            self.node.admission.accounts.tenant_id_for_collection(header.uid())
         })
     }
 
@@ -61,7 +59,7 @@ impl ShardApi {
         let read = self.begin_read(request.header, None, client, deadline).await?;
 
         let backup_id = request.backup_id;
-        let uid = read.header.collection_uid;
+        let uid = read.header.uid();
         let after_doc_id = request.after_doc;
         let digests_only = request.digests_only;
         let keys = request.keys;

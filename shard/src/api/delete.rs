@@ -1,6 +1,7 @@
 //! Handles deletions by ID.
 
 use omma_cluster::schema::stored;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_engine::images::schema_of;
 use omma_metadata::feature_level;
@@ -40,14 +41,13 @@ impl ShardApi {
             feature_level::require_upgraded(&self.node.cluster.metadata.current())?;
         }
         if !delete.external_versions.is_empty() {
-            self.check_room_for_tombstones(&replica, header.collection_uid, &delete)
-                .await?;
+            self.check_room_for_tombstones(&replica, header.uid(), &delete).await?;
         }
         // A tombstone may be the collection's first data in this group. A newer schema fences off the delayed batches
         // of a finished restore, which would bring the images back.
         let has_newer_schema = replica
             .state
-            .collection(header.collection_uid)
+            .collection(header.uid())
             .is_some_and(|collection| schema_of(&collection).last_field_id < header.last_field_id);
         if has_newer_schema || !delete.external_versions.is_empty() {
             delete.schema = Some(stored::from_header(&header));
@@ -70,7 +70,7 @@ impl ShardApi {
     async fn check_room_for_tombstones(
         &self,
         replica: &LocalReplica,
-        uid: u64,
+        uid: CollectionUid,
         delete: &DeleteRecords,
     ) -> ApiResult<()> {
         let admission = &self.node.admission;

@@ -1,6 +1,7 @@
 //! Handles the RPCs for subscriptions. A subscription is a stored query, and each new image that matches it generates
 //! an event.
 
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
@@ -24,7 +25,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<AnnounceSchemaResponse> {
         let (replica, header) = self.local_replica(request.header)?;
-        let uid = header.collection_uid;
+        let uid = header.uid();
 
         // Wait until this node's metadata contains the subscription. Otherwise the node could not check images against
         // it, and the group would reject all upserts.

@@ -1,6 +1,7 @@
 //! Computes one shard group's share of the BM25 statistics. The coordinator adds up the shares of all groups.
 
 use omma_cluster::slot::SlotSet;
+use omma_cluster::uid::HasUid;
 use omma_engine::images::Expiry;
 use omma_proto_internal::v1::{KeywordQuery, KeywordStatistics};
 
@@ -25,7 +26,7 @@ impl GroupRead {
             self.check_deadline()?;
             let (_snapshot, statistics) = self
                 .state
-                .snapshot_and_select(self.header.collection_uid, slots, |evaluator| {
+                .snapshot_and_select(self.header.uid(), slots, |evaluator| {
                     let readable = match self.statistics_filter() {
                         Some(filter) => Some(evaluator.select(&filter, expiry.as_ref())),
                         None => evaluator.select_readable(expiry.as_ref()),

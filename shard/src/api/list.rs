@@ -7,6 +7,7 @@
 
 use omma_cluster::schema::stored;
 use omma_cluster::slot::slot_set;
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::filter::{all_of, not};
 use omma_engine::images::{CountOptions, Expiry, ListOptions};
@@ -32,7 +33,7 @@ impl ShardApi {
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
         let preview = if request.include_absent {
-            JobPreview::new(&self.node, &read.state, read.header.collection_uid, deadline).await?
+            JobPreview::new(&self.node, &read.state, read.header.uid(), deadline).await?
         } else {
             JobPreview::default()
         };
@@ -66,7 +67,7 @@ impl ShardApi {
 
 impl GroupRead {
     fn get(&self, request: GetImagesRequest, preview: &JobPreview) -> BudgetedResult<GetImagesResponse> {
-        let snapshot = self.state.collection_snapshot(self.header.collection_uid)?;
+        let snapshot = self.state.collection_snapshot(self.header.uid())?;
         let expiry = Expiry::from_header(&self.header);
         let sender_schema = stored::from_header(&self.header);
 
@@ -93,7 +94,7 @@ impl GroupRead {
     /// because it is faster to evaluate.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
         match Expiry::from_header(&self.header) {
-            Some(expiry) if self.state.has_expired_images(self.header.collection_uid, &expiry) => {
+            Some(expiry) if self.state.has_expired_images(self.header.uid(), &expiry) => {
                 Some(all_of(filter.into_iter().chain([not(expiry.filter())])))
             }
             _ => filter,
@@ -122,14 +123,10 @@ impl GroupRead {
             // has advanced in this group, and is 0 if it has not started.
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
-                self.state.list_skipped(
-                    self.header.collection_uid,
-                    &skip_criteria(job.field_id),
-                    cursor,
-                    &options,
-                )
+                self.state
+                    .list_skipped(self.header.uid(), &skip_criteria(job.field_id), cursor, &options)
             }
-            None => self.state.list(self.header.collection_uid, &options),
+            None => self.state.list(self.header.uid(), &options),
         };
         let page = ListGroupResponse {
             missing_counts,
@@ -153,7 +150,7 @@ impl GroupRead {
             only_values: &request.only_values,
             slots: Some(&slots),
         };
-        let counts = self.state.count_values(self.header.collection_uid, &options);
+        let counts = self.state.count_values(self.header.uid(), &options);
         let counts = CountGroupResponse {
             missing_counts,
             ..counts.map_err(|error| self.to_api_error(error))?

@@ -4,6 +4,7 @@
 //! request's header. A replica can have more: a field that was just added, or one that it has not dropped yet.
 
 use omma_cluster::schema::Schema;
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_engine::images::{ImageState, schema_of};
 use omma_proto_internal::v1::{GroupRequestHeader, StoredSchema};
@@ -17,7 +18,7 @@ pub(super) fn check(state: &ImageState, header: &GroupRequestHeader) -> ApiResul
     if header.namespace_prefix.is_empty() {
         return Ok(());
     }
-    match state.collection(header.collection_uid) {
+    match state.collection(header.uid()) {
         Some(collection) => check_schema(schema_of(&collection), header),
         None => Ok(()),
     }

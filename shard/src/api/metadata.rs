@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 
 use omma_cluster::generation::GENERATION_HEADER;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_metadata::deletion::uid_of;
@@ -60,7 +61,8 @@ impl MetadataService for Node {
         let is_other_cluster = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let has_changed = is_other_cluster || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: has_changed.then(|| trim_for_coordinators(&metadata, request.backup_collection_uid)),
+            metadata: has_changed
+                .then(|| trim_for_coordinators(&metadata, CollectionUid(request.backup_collection_uid))),
             // The types of computed fields, such as OCR, that users can add to a collection.
             sources: if has_changed {
                 sources::user_addable_sources()
@@ -147,7 +149,7 @@ impl MetadataService for Node {
 /// Returns the metadata without the large parts that only shard nodes need. These include the query embeddings of
 /// subscriptions (saved searches). The embeddings of the collection `backup_uid` are kept, because the coordinator
 /// needs them to back up that collection.
-fn trim_for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
+fn trim_for_coordinators(metadata: &Metadata, backup_uid: CollectionUid) -> Metadata {
     let mut metadata = Metadata {
         recent_requests: Vec::new(),
         saved_responses: Vec::new(),
@@ -155,10 +157,10 @@ fn trim_for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     };
     // Access to a job is checked by the name of its collection. Hide the jobs of deleted collections, because their
     // names may have been given to other users.
-    let deleted_uids: HashSet<u64> = metadata.deleted_collections.iter().map(uid_of).collect();
-    metadata.jobs.retain(|job| !deleted_uids.contains(&job.collection_uid));
+    let deleted_uids: HashSet<CollectionUid> = metadata.deleted_collections.iter().map(uid_of).collect();
+    metadata.jobs.retain(|job| !deleted_uids.contains(&job.uid()));
     for entry in &mut metadata.subscriptions {
-        if entry.collection_uid != backup_uid {
+        if entry.uid() != backup_uid {
             entry.embedding.clear();
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::filter::{any_of, exists};
 use omma_common::ids::FieldId;
 use omma_engine::images::{Expiry, count_images_with_field};
@@ -18,7 +19,7 @@ impl GroupRead {
     /// Call this before the read itself. Otherwise a backfill could finish between the read and the count, and an
     /// incomplete result would look complete.
     pub(super) fn missing_counts(&self, is_searched: &dyn Fn(FieldId) -> bool) -> ApiResult<BTreeMap<FieldId, u64>> {
-        let collection = self.state.collection(self.header.collection_uid).unwrap_or_default();
+        let collection = self.state.collection(self.header.uid()).unwrap_or_default();
         let namespace = self.statistics_filter();
 
         let mut counts = BTreeMap::new();
@@ -46,7 +47,7 @@ impl GroupRead {
         let expiry = Expiry::from_header(&self.header);
         let (snapshot, images) = self
             .state
-            .snapshot_and_select(self.header.collection_uid, None, |evaluator| {
+            .snapshot_and_select(self.header.uid(), None, |evaluator| {
                 let mut images = evaluator.select(namespace, expiry.as_ref());
                 if !field.depends_on_other_images() {
                     let has_value = any_of(field.attribute_names().map(exists));

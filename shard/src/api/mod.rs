@@ -30,6 +30,7 @@ mod write_result;
 
 use std::sync::Arc;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::shutdown::Shutdown;
@@ -230,7 +231,7 @@ impl ShardApi {
     /// Returns the status of this node, or only the statistics of one collection if the request names one.
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
-        if let Some(uid) = request.collection_uid {
+        if let Some(uid) = request.collection_uid.map(CollectionUid) {
             let client = node.admission.accounts.tenant_id_for_collection(uid);
             let permit = self.node.admission.limiters.collection_stats.acquire(client, 1).await;
             return Ok(blocking_with_permit(permit, move || node.collection_status(uid)).await);

@@ -5,6 +5,7 @@
 //! leader (the leader of the Raft group that stores the cluster map) exports their images from the source group,
 //! imports them into the target group, and finally purges them from the source group.
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
@@ -118,14 +119,13 @@ impl PlacementService for Node {
             collection_uid,
             batch,
         } = request.into_inner();
+        let uid = CollectionUid(collection_uid);
         let replica = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
 
-        self.admission
-            .check_capacity(&replica, collection_uid, deadline)
-            .await?;
+        self.admission.check_capacity(&replica, uid, deadline).await?;
         replica
-            .propose_without_request_id(collection_uid, Command::Import(batch), deadline)
+            .propose_without_request_id(uid, Command::Import(batch), deadline)
             .await?;
         let (slot_move, _) = replica.state.slot_move();
         let cursor = slot_move.and_then(|slot_move| slot_move.cursor);
@@ -142,11 +142,12 @@ impl PlacementService for Node {
             collection_uid,
             key,
         } = request.into_inner();
+        let uid = CollectionUid(collection_uid);
         let replica = local_replica(self, group_id)?;
         replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
 
         let state = replica.state.clone();
-        let purge = blocking(move || state.next_purge_batch(move_id, collection_uid, key)).await;
+        let purge = blocking(move || state.next_purge_batch(move_id, uid, key)).await;
         let Some(purge) = purge.map_err(ApiError::from)? else {
             return Ok(Response::new(PurgeSlotsResponse {
                 done: true,
@@ -162,7 +163,7 @@ impl PlacementService for Node {
         let (collection_uid, key) = purge.resume_at;
         Ok(Response::new(PurgeSlotsResponse {
             done: false,
-            collection_uid,
+            collection_uid: collection_uid.0,
             key,
         }))
     }
@@ -176,12 +177,13 @@ impl PlacementService for Node {
             collection_uid,
             after,
         } = request.into_inner();
+        let uid = CollectionUid(collection_uid);
         let replica = local_replica(self, group_id)?;
         replica.raft.read_barrier(Barrier::Linearizable, deadline).await?;
-        let export = blocking(move || replica.state.export_events((collection_uid, after.unwrap_or_default()))).await;
+        let export = blocking(move || replica.state.export_events((uid, after.unwrap_or_default()))).await;
         let (collection_uid, batch) = export.map_err(ApiError::from)?.unzip();
         Ok(Response::new(ExportEventsResponse {
-            collection_uid: collection_uid.unwrap_or(NO_COLLECTION),
+            collection_uid: collection_uid.unwrap_or(NO_COLLECTION).0,
             batch,
         }))
     }
@@ -193,9 +195,10 @@ impl PlacementService for Node {
             collection_uid,
             batch,
         } = request.into_inner();
+        let uid = CollectionUid(collection_uid);
         let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
         local_replica(self, group_id)?
-            .propose_without_request_id(collection_uid, Command::ImportEvents(batch), deadline)
+            .propose_without_request_id(uid, Command::ImportEvents(batch), deadline)
             .await?;
         Ok(Response::new(ImportEventsResponse {}))
     }

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use omma_cluster::schema::image::replay_record;
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_engine::StateError;
 use omma_engine::images::ImageState;
@@ -99,7 +100,7 @@ impl ShardApi {
         // Nearly all requests are new. This fast path saves them the switch to a blocking thread.
         if !replica
             .state
-            .has_seen_request(header.request_scope, header.collection_uid, &request.request_id)?
+            .has_seen_request(header.request_scope, header.uid(), &request.request_id)?
         {
             return Ok(ReplayUpsertResponse::default());
         }
@@ -132,7 +133,7 @@ impl ShardApi {
     ) -> ApiResult<()> {
         let metadata = self.node.cluster.metadata.current();
         let scope = header.request_scope;
-        let uid = header.collection_uid;
+        let uid = header.uid();
         if metadata.deleted_collections.is_empty() || !state.has_seen_request(scope, uid, request_id)? {
             return Ok(());
         }

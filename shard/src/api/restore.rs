@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::backup::{check_not_restoring, not_restoring_error, unfinished_restore};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -23,13 +24,13 @@ use super::shard_api::{ApiResult, ShardApi};
 use crate::replicas::propose::{build_command, build_upsert};
 use crate::replicas::{LocalReplica, split};
 
-fn find_collection(metadata: &Metadata, uid: u64) -> Option<&Collection> {
+fn find_collection(metadata: &Metadata, uid: CollectionUid) -> Option<&Collection> {
     let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
-    collections.find(|collection| collection.uid == uid)
+    collections.find(|collection| collection.uid() == uid)
 }
 
 /// Checks that a batch of the backup `backup_id` may be stored, and returns which entries it must not replace.
-fn admit_batch(metadata: &Metadata, uid: u64, backup_id: &str) -> ApiResult<KeptEntries> {
+fn admit_batch(metadata: &Metadata, uid: CollectionUid, backup_id: &str) -> ApiResult<KeptEntries> {
     require_upgraded(metadata)?;
     let collection = find_collection(metadata, uid).ok_or(StateError::CollectionDropped)?;
     if backup_id.is_empty() {
@@ -53,7 +54,7 @@ impl ShardApi {
         let metadata = self.node.cluster.metadata.current();
         // A coordinator with newer metadata has made this check itself.
         if metadata.version >= header.live_at_version
-            && let Some(collection) = find_collection(&metadata, header.collection_uid)
+            && let Some(collection) = find_collection(&metadata, header.uid())
         {
             check_not_restoring(collection)?;
         }
@@ -78,7 +79,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (replica, header) = self.local_replica(request.header)?;
-        let uid = header.collection_uid;
+        let uid = header.uid();
         self.check_collection_not_replaced(&replica.state, &header, &request.request_id)
             .await?;
         // Both checks cover disk space, memory and the indexing backlog. `check_can_store` adds the tenant's limits.

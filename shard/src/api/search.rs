@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use omma_cluster::schema::Schema;
 use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_set};
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
@@ -68,7 +69,7 @@ impl GroupRead {
         let slots = slot_set(slots);
         let slots = if slots.is_empty() { None } else { Some(slots) };
         let expiry = Expiry::from_header(&self.header);
-        let uid = self.header.collection_uid;
+        let uid = self.header.uid();
         let fields = &request.field_ids;
 
         let mut hits = Vec::new();
@@ -154,7 +155,7 @@ impl GroupRead {
             return;
         }
 
-        let uid = self.header.collection_uid;
+        let uid = self.header.uid();
         self.node.recall_sampler.maybe_measure(&self.state, || {
             let excludes_images = query.excluded.is_some()
                 || query.excluded_keywords.is_some()

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use omma_cluster::uid::HasUid;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_proto_internal::v1::{
@@ -70,7 +71,7 @@ impl ShardApi {
         // Split the groups into one batch for each thread. Use several threads only if there is enough work.
         let image_count: u64 = groups
             .iter()
-            .filter_map(|(replica, _)| replica.state.collection(replica.header.collection_uid))
+            .filter_map(|(replica, _)| replica.state.collection(replica.header.uid()))
             .map(|collection| collection.image_count)
             .sum();
         let images_to_search = image_count.saturating_mul((queries.len() + keyword_queries.len()) as u64);

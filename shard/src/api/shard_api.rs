@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_engine::StateError;
 use omma_metadata::deletion::is_deleted_since;
@@ -36,7 +37,7 @@ impl ShardApi {
     ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
         let (replica, header) = self.local_replica_for_any_collection(header)?;
         let metadata = self.node.cluster.metadata.current();
-        if is_deleted_since(&metadata, header.collection_uid, header.live_at_version) {
+        if is_deleted_since(&metadata, header.uid(), header.live_at_version) {
             return Err(StateError::CollectionDropped.into());
         }
         Ok((replica, header))

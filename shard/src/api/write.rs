@@ -3,6 +3,7 @@
 //!
 //! A *field* is a value that is stored for each image, such as an embedding or the thumbnail.
 
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_encoder::Flow;
@@ -33,7 +34,7 @@ impl ShardApi {
         let (replica, header) = self.writable_replica(request.header)?;
         self.node
             .admission
-            .check_can_store(&replica, header.collection_uid, deadline)
+            .check_can_store(&replica, header.uid(), deadline)
             .await?;
         if request.images.len() > MAX_RECORDS_PER_COMMAND {
             return Err(ApiError::invalid_field(
@@ -50,15 +51,12 @@ impl ShardApi {
         // schema is stale. The state machine would reject the write too, but only after the images were embedded.
         if replica
             .state
-            .collection(header.collection_uid)
+            .collection(header.uid())
             .is_some_and(|collection| schema_of(&collection).last_field_id > header.last_field_id)
         {
-            return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
+            return Err(rejection_error(ImageRejection::StaleSchema, header.uid()));
         }
-        self.node
-            .admission
-            .pace_upsert(header.collection_uid, ids.len(), deadline)
-            .await;
+        self.node.admission.pace_upsert(header.uid(), ids.len(), deadline).await;
 
         // The encoder, which computes embeddings, queues work by *flow*: a client and a priority. Writes are not
         // urgent, unlike the client's search queries.
@@ -150,7 +148,7 @@ impl ShardApi {
     ) -> ApiResult<DropCollectionResponse> {
         let (replica, header) = self.local_replica_for_any_collection(request.header)?;
         replica
-            .propose_without_request_id(header.collection_uid, Command::Drop(DropRecords {}), deadline)
+            .propose_without_request_id(header.uid(), Command::Drop(DropRecords {}), deadline)
             .await?;
         Ok(DropCollectionResponse {})
     }

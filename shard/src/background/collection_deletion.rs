@@ -7,6 +7,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::GroupId;
 use omma_metadata::deletion::{has_expired, uid_of};
 use omma_proto_internal::v1::metadata_command::Command;
@@ -33,11 +34,13 @@ pub(crate) async fn run(cluster: &Cluster) {
 
         let metadata = cluster.metadata.current();
         for deleted in metadata.deleted_collections.iter().filter(|deleted| deleted.purging) {
-            let collection_uid = uid_of(deleted);
+            let uid = uid_of(deleted);
             let collection = deleted.deletion.as_ref().map(|deletion| deletion.name.as_str());
-            match finish_purge(cluster, &metadata, collection_uid).await {
-                Ok(()) => tracing::info!(collection, collection_uid, "purged a deleted collection"),
-                Err(reason) => tracing::warn!(collection, collection_uid, %reason, "cannot finish a purge yet"),
+            match finish_purge(cluster, &metadata, uid).await {
+                Ok(()) => tracing::info!(collection, collection_uid = uid.0, "purged a deleted collection"),
+                Err(reason) => {
+                    tracing::warn!(collection, collection_uid = uid.0, %reason, "cannot finish a purge yet")
+                }
             }
         }
     }
@@ -54,7 +57,7 @@ async fn mark_expired(cluster: &Cluster) -> Result<(), String> {
     cluster.propose_command(Command::PurgeExpiredCollections(purge)).await
 }
 
-async fn finish_purge(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Result<(), String> {
+async fn finish_purge(cluster: &Cluster, metadata: &Metadata, uid: CollectionUid) -> Result<(), String> {
     for group in &metadata.groups {
         let request = DropCollectionRequest {
             header: Some(header(metadata, group.group_id, uid)),
@@ -82,7 +85,7 @@ async fn finish_purge(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Resul
         .max()
         .unwrap_or_default();
     let removal = RemoveCollection {
-        collection_uid: uid,
+        collection_uid: uid.0,
         last_group_id,
     };
     cluster.propose_command(Command::RemoveCollection(removal)).await
@@ -90,12 +93,12 @@ async fn finish_purge(cluster: &Cluster, metadata: &Metadata, uid: u64) -> Resul
 
 /// Builds a request header that includes the cluster ID. A replica's address may by now belong to a node of a different
 /// cluster, with the same group IDs and collection UIDs. The cluster ID makes such a node reject the request.
-fn header(metadata: &Metadata, group_id: GroupId, uid: u64) -> GroupRequestHeader {
+fn header(metadata: &Metadata, group_id: GroupId, uid: CollectionUid) -> GroupRequestHeader {
     let epoch = metadata.epoch;
     let cluster_id = metadata.cluster_id.clone();
     GroupRequestHeader {
         group_id,
-        collection_uid: uid,
+        collection_uid: uid.0,
         epoch,
         cluster_id,
         ..GroupRequestHeader::default()
@@ -113,7 +116,7 @@ mod tests {
             ..Metadata::default()
         };
         assert_eq!(
-            header(&metadata, 1, 7).cluster_id,
+            header(&metadata, 1, CollectionUid(7)).cluster_id,
             "ours",
             "every cluster would accept an empty cluster ID"
         );

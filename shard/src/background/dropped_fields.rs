@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use omma_cluster::schema::{self, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::ids::FieldId;
 use omma_engine::images::schema_of;
 use omma_metadata::MetadataStateMachine;
@@ -30,7 +31,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
                     |id: &FieldId| *id <= entry.last_field_id && Schema::from(collection).get(*id).is_none();
                 let has_dropped_field = replica
                     .state
-                    .collection(collection.uid)
+                    .collection(collection.uid())
                     .is_some_and(|group_state| schema_of(&group_state).fields.keys().any(is_dropped));
                 if !has_dropped_field {
                     continue;

@@ -1,11 +1,12 @@
 //! Removes subscription events whose retention period has ended, or whose subscription was deleted.
 //!
 //! A *subscription* is a stored query, which generates an *event* for each written image that matches it. The events of
-//! a deleted subscription are called *orphaned*. `uid` is the unique numeric ID of a collection.
+//! a deleted subscription are called *orphaned*.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_metadata::MetadataStateMachine;
@@ -33,24 +34,28 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
         subscriptions.evict_unused(&metadata);
 
         // Subscription IDs start at 1, so a `last_subscription_id` of 0 means that the collection never had one.
-        let collection_uids: Vec<u64> = metadata
+        let collection_uids: Vec<CollectionUid> = metadata
             .collections
             .iter()
             .filter(|entry| entry.last_subscription_id > 0)
-            .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
+            .filter_map(|entry| Some(entry.collection.as_ref()?.uid()))
             .collect();
         for uid in collection_uids {
             for leader in replicas.leader_replicas() {
                 if let Err(reason) = remove_old_events(&leader, uid, &metadata).await {
                     let group = leader.raft.group();
-                    tracing::debug!(group, collection_uid = uid, %reason, "cannot remove old events yet");
+                    tracing::debug!(group, collection_uid = uid.0, %reason, "cannot remove old events yet");
                 }
             }
         }
     }
 }
 
-async fn remove_old_events(leader: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
+async fn remove_old_events(
+    leader: &LocalReplica,
+    uid: CollectionUid,
+    metadata: &Arc<Metadata>,
+) -> Result<(), ApiError> {
     for _ in 0..MAX_COMMANDS_PER_SWEEP {
         let state = leader.state.clone();
         let metadata = metadata.clone();
@@ -70,7 +75,7 @@ async fn remove_old_events(leader: &LocalReplica, uid: u64, metadata: &Arc<Metad
 
 /// Returns the Unix time in microseconds before which the events of subscription `id` have expired, or `None` if the
 /// subscription was deleted.
-fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<i64> {
+fn retention_cutoff(metadata: &Metadata, uid: CollectionUid, id: u64, now: i64) -> Option<i64> {
     let entries = collection_subscriptions(metadata, uid);
     match entries.binary_search_by_key(&id, |entry| entry.id) {
         Ok(index) => {

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
@@ -36,7 +37,7 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// For each collection and shard group whose last sweep stopped early, the document after which the next one continues.
 /// Otherwise, every sweep would examine the same spared images, and never reach those behind them.
-type Cursors = Mutex<BTreeMap<(u64, GroupId), DocId>>;
+type Cursors = Mutex<BTreeMap<(CollectionUid, GroupId), DocId>>;
 
 /// Periodically deletes expired images. Never returns.
 ///
@@ -79,7 +80,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
 async fn sweep(
     metadata: &MetadataStateMachine,
     replicas: &Replicas,
-    collections: Vec<(u64, String)>,
+    collections: Vec<(CollectionUid, String)>,
     cursors: &Cursors,
     permits: &Semaphore,
 ) {
@@ -94,21 +95,21 @@ async fn sweep(
             };
             match delete_in_group(metadata, &replica, *uid, &expiry, cursors).await {
                 Ok(0) => {}
-                Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
-                Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "cannot delete expired images"),
+                Ok(images) => tracing::info!(group, collection_uid = uid.0, images, "deleted expired images"),
+                Err(reason) => tracing::debug!(group, collection_uid = uid.0, %reason, "cannot delete expired images"),
             }
         }
     }
 }
 
 /// Returns the UID and the expiry attribute of each collection whose images expire.
-fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
+fn expiring_collections(metadata: &Metadata) -> Vec<(CollectionUid, String)> {
     metadata
         .collections
         .iter()
         .filter_map(|entry| entry.collection.as_ref())
         .filter(|collection| !collection.expiry_attribute.is_empty())
-        .map(|collection| (collection.uid, collection.expiry_attribute.clone()))
+        .map(|collection| (collection.uid(), collection.expiry_attribute.clone()))
         .collect()
 }
 
@@ -116,7 +117,7 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 async fn delete_in_group(
     metadata: &MetadataStateMachine,
     replica: &LocalReplica,
-    uid: u64,
+    uid: CollectionUid,
     expiry: &Expiry,
     cursors: &Cursors,
 ) -> Result<u64, ApiError> {
@@ -181,6 +182,9 @@ mod tests {
             collections,
             ..Metadata::default()
         };
-        assert_eq!(expiring_collections(&metadata), [(2, "until".to_owned())]);
+        assert_eq!(
+            expiring_collections(&metadata),
+            [(CollectionUid(2), "until".to_owned())]
+        );
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_cluster::tenant;
+use omma_cluster::uid::HasUid;
 use omma_engine::images::ImageState;
 use omma_metadata::lookup::stored_collections;
 use omma_proto_internal::v1::Metadata;
@@ -33,7 +34,7 @@ pub(crate) fn bytes_by_tenant<'a>(
     for collection in stored_collections(metadata) {
         *sums.entry(&*collection.tenant).or_default() += replicas
             .iter()
-            .map(|replica| collection_bytes(&replica.state, collection.uid))
+            .map(|replica| collection_bytes(&replica.state, collection.uid()))
             .sum::<u64>();
     }
     sums
@@ -55,7 +56,7 @@ fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, replicas: &
     for collection in stored_collections(metadata) {
         if violations.contains_key(&collection.tenant) {
             for replica in replicas {
-                replica.state.abort_backups(collection.uid);
+                replica.state.abort_backups(collection.uid());
             }
         }
     }
@@ -79,7 +80,9 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
             for collection in stored_collections(&metadata) {
                 for replica in &replicas {
                     // Also tell the indexes which tenant owns them, so that indexing time is shared fairly.
-                    replica.state.set_tenant(collection.uid, tenant::id(&collection.tenant));
+                    replica
+                        .state
+                        .set_tenant(collection.uid(), tenant::id(&collection.tenant));
                 }
             }
 

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_TOMBSTONE_RETENTION, MISSING_IMAGE_RETENTION};
@@ -42,7 +43,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
 }
 
 async fn remove_old_tombstones(leader: &LocalReplica, collection: &Collection) -> Result<(), ApiError> {
-    let uid = collection.uid;
+    let uid = collection.uid();
     let cutoff_micros = now_micros().saturating_sub(retention_micros(collection));
     let missing_cutoff_micros = now_micros().saturating_sub(MISSING_IMAGE_RETENTION.as_micros() as i64);
     let has_tombstones = || {

@@ -17,6 +17,7 @@ pub(crate) mod slot_moves;
 
 use std::sync::Arc;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_encoder::Encoder;
 use omma_engine::StateError;
@@ -131,13 +132,13 @@ impl Cluster {
     }
 
     /// Builds a request header for a collection from the current metadata.
-    pub(crate) fn collection_header(&self, uid: u64) -> Result<GroupRequestHeader, StateError> {
+    pub(crate) fn collection_header(&self, uid: CollectionUid) -> Result<GroupRequestHeader, StateError> {
         let metadata = self.metadata.current();
         let (collection, last_field_id) = metadata
             .collections
             .iter()
             .filter_map(|entry| Some((entry.collection.as_ref()?, entry.last_field_id)))
-            .find(|(collection, _)| collection.uid == uid)
+            .find(|(collection, _)| collection.uid() == uid)
             .ok_or(StateError::CollectionDropped)?;
         Ok(GroupRequestHeader {
             cluster_id: metadata.cluster_id.clone(),

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use quick_cache::sync::Cache;
 use tokio::sync::Mutex;
@@ -83,7 +84,7 @@ impl Sampler {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct SamplerKey {
     pub(crate) load_id: u64,
-    pub(crate) collection_uid: u64,
+    pub(crate) collection_uid: CollectionUid,
     pub(crate) field_id: FieldId,
 }
 

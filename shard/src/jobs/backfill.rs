@@ -21,6 +21,7 @@ use futures::StreamExt;
 use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_cluster::schema::values::Values;
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -257,7 +258,7 @@ async fn compute(
         .unwrap_or(0);
     // The flow tells the encoder's fair queue whose request this is, and which priority it has.
     let flow = Flow {
-        tenant: node.admission.accounts.tenant_id_for_collection(header.collection_uid),
+        tenant: node.admission.accounts.tenant_id_for_collection(header.uid()),
         is_urgent: false,
     };
     let mut context = ImageContext {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use omma_cluster::job_counts;
 use omma_cluster::schema::image::timestamp_to_micros;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::{JobCount, JobEntry, JobWrite, Metadata};
 
@@ -33,13 +34,13 @@ pub(super) async fn watch(node: &Node) {
 
 /// Returns the counts that a replica has for `job`.
 pub(super) fn stored_counts(replica: &LocalReplica, job: &JobEntry) -> Vec<JobCount> {
-    let mut counts = collection_counts(replica, job.collection_uid);
+    let mut counts = collection_counts(replica, job.uid());
     counts.retain(|count| count.job_id == job.id);
     counts
 }
 
 /// Returns what a command must carry to be counted for the job `job_id` of the collection `uid`.
-pub(super) fn job_write(metadata: &Metadata, replica: &LocalReplica, uid: u64, job_id: u64) -> JobWrite {
+pub(super) fn job_write(metadata: &Metadata, replica: &LocalReplica, uid: CollectionUid, job_id: u64) -> JobWrite {
     let job = metadata.jobs.iter().find(|job| job.id == job_id);
     JobWrite {
         job_id,
@@ -49,7 +50,7 @@ pub(super) fn job_write(metadata: &Metadata, replica: &LocalReplica, uid: u64, j
     }
 }
 
-fn collection_counts(replica: &LocalReplica, uid: u64) -> Vec<JobCount> {
+fn collection_counts(replica: &LocalReplica, uid: CollectionUid) -> Vec<JobCount> {
     let collection = replica.state.collection(uid);
     let jobs = collection.as_ref().and_then(|collection| collection.jobs.as_ref());
     jobs.map(|jobs| jobs.counts.clone()).unwrap_or_default()

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use omma_cluster::duplicates::state::encode_matches;
 use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
@@ -199,7 +200,7 @@ impl<'a> JobStep<'a> {
         let job = metadata
             .jobs
             .iter()
-            .rfind(|job| job.collection_uid == uid && job.work == Some(Work::Backfill(field)));
+            .rfind(|job| job.uid() == uid && job.work == Some(Work::Backfill(field)));
         let Some(job) = job.filter(|job| !matches!(job.state(), JobState::Done | JobState::Cancelled)) else {
             return Ok(false);
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use omma_cluster::duplicates::hidden::{hidden_conditions, mentions_hidden};
 use omma_cluster::schema::update::list_value_count;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter;
@@ -34,8 +35,7 @@ const MAX_VALUES_PER_COMMAND: usize = 4096;
 /// An unfinished update or deletion by filter.
 pub(super) struct FilterJob {
     pub(super) id: u64,
-    /// The UID of the job's collection.
-    uid: u64,
+    uid: CollectionUid,
     pub(super) filter: Arc<Filter>,
     /// `None` for a deletion.
     pub(super) update: Option<AttributeUpdate>,
@@ -56,7 +56,7 @@ impl FilterJob {
         };
         Ok(Self {
             id: job.id,
-            uid: job.collection_uid,
+            uid: job.uid(),
             filter: Arc::new(filter),
             update,
             limits,

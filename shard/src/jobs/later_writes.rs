@@ -12,6 +12,7 @@ use std::sync::Arc;
 use omma_cluster::duplicates::hidden::mentions_hidden;
 use omma_cluster::schema::{stored, values};
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_engine::StateError;
@@ -142,7 +143,7 @@ impl<'a> EarlierJobs<'a> {
         header: &GroupRequestHeader,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
-        let uid = header.collection_uid;
+        let uid = header.uid();
         let mut last_id = replica.state.collection(uid).as_deref().map_or(0, last_job_id);
         let unfinished = unfinished_jobs(node, uid, last_id, deadline).await?;
 
@@ -207,18 +208,14 @@ impl<'a> EarlierJobs<'a> {
         let group = self.replica.raft.group();
         let entry = entry.clone();
         let filter = job.filter.clone();
-        let tenant = self
-            .node
-            .admission
-            .accounts
-            .tenant_id_for_collection(entry.collection_uid);
+        let tenant = self.node.admission.accounts.tenant_id_for_collection(entry.uid());
 
         let find = move || {
             // A slot move could otherwise bring in an image between this read and the write.
             if !state.are_ids_writable(&ids.iter().map(|(_, id)| id.clone()).collect::<Vec<_>>()) {
                 return Err(StateError::SlotsMoved);
             }
-            let snapshot = state.collection_snapshot(entry.collection_uid)?;
+            let snapshot = state.collection_snapshot(entry.uid())?;
             let schema = schema_of(snapshot.collection());
 
             let mut images = Vec::new();
@@ -310,7 +307,7 @@ fn tracked_etag(write: &UpsertRecord) -> String {
 /// newest job that the shard group knows.
 pub(super) async fn unfinished_jobs(
     node: &Node,
-    uid: u64,
+    uid: CollectionUid,
     last_id: u64,
     deadline: Deadline,
 ) -> Result<Vec<JobEntry>, ApiError> {
@@ -321,7 +318,7 @@ pub(super) async fn unfinished_jobs(
     if !is_upgraded(&metadata) {
         return Ok(Vec::new());
     }
-    let is_unfinished = |job: &&JobEntry| job.collection_uid == uid && has_filter(job) && !has_ended(job);
+    let is_unfinished = |job: &&JobEntry| job.uid() == uid && has_filter(job) && !has_ended(job);
     Ok(metadata.jobs.iter().filter(is_unfinished).cloned().collect())
 }
 

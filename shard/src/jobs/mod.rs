@@ -34,6 +34,7 @@ use futures::stream::FuturesUnordered;
 use omma_cluster::schema::built_in::DUPLICATE_MATCHES;
 use omma_cluster::schema::stored;
 use omma_cluster::slot::SlotSet;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, GroupId};
@@ -80,8 +81,7 @@ struct JobStep<'a> {
     replica: &'a LocalReplica,
     /// The group's Raft term when the step began.
     term: u64,
-    /// The UID of the job's collection.
-    uid: u64,
+    uid: CollectionUid,
     /// The hash slots that the group owns, which determine its images.
     slots: SlotSet,
     /// The job's progress in these slots, which the step updates.
@@ -166,7 +166,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
 
     while let Some(job) = job_with_work(node, job_id, group) {
         let requested_at = Instant::now();
-        let uid = job.collection_uid;
+        let uid = job.uid();
         let tenant = node.admission.accounts.tenant_id_for_collection(uid);
         let permit = permits.acquire(&job, tenant).await;
 

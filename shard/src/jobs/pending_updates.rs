@@ -1,6 +1,7 @@
 //! Tells whether an unfinished update by filter may still change an attribute of an image.
 
 use omma_cluster::schema::values::filterable_attributes;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_engine::images::Document;
 use omma_index::attributes::matches;
 use omma_metadata::jobs::{has_ended, has_filter};
@@ -16,8 +17,8 @@ pub(crate) struct PendingUpdates {
 }
 
 impl PendingUpdates {
-    pub(crate) fn of_attribute(metadata: &Metadata, uid: u64, attribute: &str) -> Self {
-        let is_unfinished = |job: &&JobEntry| job.collection_uid == uid && has_filter(job) && !has_ended(job);
+    pub(crate) fn of_attribute(metadata: &Metadata, uid: CollectionUid, attribute: &str) -> Self {
+        let is_unfinished = |job: &&JobEntry| job.uid() == uid && has_filter(job) && !has_ended(job);
         let entries = metadata.jobs.iter().filter(is_unfinished);
         let mut jobs: Vec<_> = entries.filter_map(|job| FilterJob::decode(job).ok()).collect();
         jobs.retain(|job| !job.is_deletion());
@@ -99,7 +100,8 @@ mod tests {
                 record,
                 ..Document::default()
             };
-            PendingUpdates::of_attribute(&metadata, 1, attribute).select(&StoredSchema::default(), &image)
+            PendingUpdates::of_attribute(&metadata, CollectionUid(1), attribute)
+                .select(&StoredSchema::default(), &image)
         };
 
         assert!(is_selected("until", "extended", 2));

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::GroupId;
 use omma_metadata::jobs::GROUPING_STAGE;
 use omma_proto_internal::v1::JobEntry;
@@ -48,9 +49,13 @@ impl StepPermits {
     ///
     /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock,
     /// that step could overwrite the changes of the later job.
-    pub(super) async fn lock_filter_steps(&self, collection_uid: u64, group: GroupId) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn lock_filter_steps(
+        &self,
+        collection_uid: CollectionUid,
+        group: GroupId,
+    ) -> Option<OwnedSemaphorePermit> {
         // Combine both IDs into one lock key, with the collection in the high half and the group in the low half.
-        let key = collection_uid.rotate_left(GroupId::BITS) ^ u64::from(group);
+        let key = collection_uid.0.rotate_left(GroupId::BITS) ^ u64::from(group);
         self.limiters.filter_steps.acquire(key, 1).await
     }
 
@@ -78,7 +83,12 @@ mod tests {
     #[test]
     fn steps_by_filter_exclude_each_other_only_in_one_collection_and_group() {
         let permits = StepPermits::new();
-        let try_lock = |uid, group| permits.lock_filter_steps(uid, group).now_or_never().flatten();
+        let try_lock = |uid, group| {
+            permits
+                .lock_filter_steps(CollectionUid(uid), group)
+                .now_or_never()
+                .flatten()
+        };
 
         let lock = try_lock(1, 2);
         assert!(lock.is_some() && try_lock(1, 2).is_none());

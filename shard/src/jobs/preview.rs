@@ -8,6 +8,7 @@ use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::inheritance::ImageBeforeWrite;
 use omma_cluster::schema::update::apply_update;
 use omma_cluster::schema::values;
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
@@ -27,7 +28,12 @@ pub(crate) struct JobPreview {
 }
 
 impl JobPreview {
-    pub(crate) async fn new(node: &Node, state: &ImageState, uid: u64, deadline: Deadline) -> Result<Self, ApiError> {
+    pub(crate) async fn new(
+        node: &Node,
+        state: &ImageState,
+        uid: CollectionUid,
+        deadline: Deadline,
+    ) -> Result<Self, ApiError> {
         let last_id = state.collection(uid).as_deref().map_or(0, last_job_id);
         let entries = unfinished_jobs(node, uid, last_id, deadline).await?;
         let mut jobs = entries.iter().map(FilterJob::decode).collect::<Result<Vec<_>, _>>()?;

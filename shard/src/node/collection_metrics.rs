@@ -1,5 +1,6 @@
 //! Per-collection metrics. They are computed on each scrape, so they disappear when their collection is deleted.
 
+use omma_cluster::uid::HasUid;
 use omma_proto_internal::v1::{Metadata, StoredCollection};
 use omma_server::metrics::Scrape;
 
@@ -21,7 +22,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, replicas: &[LocalRep
 
         let group_stats: Vec<_> = leaders
             .iter()
-            .filter_map(|replica| replica.state.collection(collection.uid))
+            .filter_map(|replica| replica.state.collection(collection.uid()))
             .collect();
         let sum = |count: fn(&StoredCollection) -> u64| group_stats.iter().map(|stats| count(stats)).sum();
         gauge(
@@ -40,7 +41,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, replicas: &[LocalRep
 
         let memory = replicas
             .iter()
-            .map(|replica| replica.state.collection_memory_bytes(collection.uid))
+            .map(|replica| replica.state.collection_memory_bytes(collection.uid()))
             .sum();
         gauge(
             "omma_collection_memory_bytes",
@@ -50,7 +51,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, replicas: &[LocalRep
 
         let recalls: Vec<_> = replicas
             .iter()
-            .flat_map(|replica| replica.state.measured_recalls(collection.uid))
+            .flat_map(|replica| replica.state.measured_recalls(collection.uid()))
             .collect();
         for field in &collection.fields {
             let field_recalls: Vec<_> = recalls

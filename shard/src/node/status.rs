@@ -3,6 +3,7 @@
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
 use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::METADATA_GROUP;
 use omma_engine::images::StateStats;
 use omma_proto::v1::{NodeStatus, ReplicaStatus};
@@ -57,7 +58,7 @@ impl Node {
 
     /// Returns the statistics of one collection in this node's replicas. Unlike [`Self::status`], this does not get
     /// slower as the number of collections grows.
-    pub(crate) fn collection_status(&self, uid: u64) -> GetNodeStatusResponse {
+    pub(crate) fn collection_status(&self, uid: CollectionUid) -> GetNodeStatusResponse {
         let mut status = GetNodeStatusResponse::default();
         for replica in self.replicas.shard_replicas() {
             let state = replica.raft.status();
@@ -71,7 +72,7 @@ impl Node {
             if let Some(stored_collection) = replica.state.collection(uid) {
                 status.collections.push(ReplicaCollectionStats {
                     group_id: state.group,
-                    collection_uid: uid,
+                    collection_uid: uid.0,
                     image_count: stored_collection.image_count,
                     field_counts: stored_collection
                         .totals

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use omma_cluster::schema::built_in::DUPLICATES;
 use omma_cluster::schema::stored;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_engine::StateError;
@@ -27,7 +28,7 @@ use crate::accounts::write_cost;
 use crate::metrics::count_rejected_proposal;
 
 /// The collection UID of a command that applies to the whole shard group.
-pub(crate) const NO_COLLECTION: u64 = 0;
+pub(crate) const NO_COLLECTION: CollectionUid = CollectionUid(0);
 
 /// How often a write checks whether a slow read has released the attribute index.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -52,7 +53,7 @@ pub(crate) fn build_command(header: &GroupRequestHeader, request_id: &str, comma
     ImageCommand {
         request_scope: header.request_scope,
         last_job_id: header.last_job_id,
-        ..command::build(request_id, header.collection_uid, command)
+        ..command::build(request_id, header.uid(), command)
     }
 }
 
@@ -81,7 +82,7 @@ fn has_client_data(record: &UpsertRecord) -> bool {
 
 impl LocalReplica {
     /// Checks that the tenant of a collection is within its storage limits on every node that is a member of the group.
-    pub(crate) fn check_tenant_limits(&self, uid: u64) -> Result<(), ApiError> {
+    pub(crate) fn check_tenant_limits(&self, uid: CollectionUid) -> Result<(), ApiError> {
         self.accounts.check_storage_limits(uid, |node| {
             let state = self.raft.status();
             state.voters.contains(&node) || state.learners.contains(&node)
@@ -91,14 +92,14 @@ impl LocalReplica {
     /// Replicates the schema in `header`. The group then rejects upserts that were prepared with an older schema.
     pub(crate) async fn replicate_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
         let command = Command::Upsert(build_upsert(header, Vec::new()));
-        self.propose_without_request_id(header.collection_uid, command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
+        self.propose_without_request_id(header.uid(), command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
             .await?;
         Ok(())
     }
 
     /// Waits until the collection's attribute index has caught up. While a slow read holds the index's lock, updates to
     /// the index are blocked. They are deferred until the lock is free, and further writes would pile up in memory.
-    async fn wait_for_attribute_index(&self, uid: u64) -> Result<(), StateError> {
+    async fn wait_for_attribute_index(&self, uid: CollectionUid) -> Result<(), StateError> {
         while self.state.has_blocked_index_updates(uid) {
             let state = self.state.clone();
             blocking(move || state.try_apply_deferred_index_updates(uid)).await?;
@@ -111,7 +112,7 @@ impl LocalReplica {
     /// index.
     pub(crate) async fn propose_without_request_id(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         command: Command,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, LogIndex), ApiError> {
@@ -139,7 +140,7 @@ impl LocalReplica {
         command: ImageCommand,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, LogIndex), ApiError> {
-        let uid = command.collection_uid;
+        let uid = command.uid();
         self.try_propose(command, deadline)
             .await?
             .ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
@@ -162,7 +163,7 @@ impl LocalReplica {
         command: ImageCommand,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, LogIndex), ApiError> {
-        let uid = command.collection_uid;
+        let uid = command.uid();
         let result = self.submit(command, TenantLimits::Ignore, deadline).await?;
         result.ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
     }
@@ -175,7 +176,7 @@ impl LocalReplica {
         tenant_limits: TenantLimits,
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, LogIndex)>, ApiError> {
-        let uid = command.collection_uid;
+        let uid = command.uid();
         let bytes = command.encode_to_vec();
 
         // The cost depends on the size of the stored images that the command changes, which is not known here. The
@@ -240,7 +241,7 @@ impl LocalReplica {
 }
 
 /// Converts the rejection of a command, which had no effect, into an API error.
-pub(crate) fn rejection_error(rejection: ImageRejection, uid: u64) -> ApiError {
+pub(crate) fn rejection_error(rejection: ImageRejection, uid: CollectionUid) -> ApiError {
     match rejection {
         ImageRejection::CollectionDropped => {
             ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with_metadata("uid", uid)

@@ -6,6 +6,7 @@
 //! The *cost* of attributes estimates the work of indexing them, in bytes: their size, plus a fixed amount per token.
 
 use omma_cluster::schema::stored;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_engine::StateError;
@@ -70,7 +71,7 @@ impl LocalReplica {
     /// new values. The stored images are read only if the total could exceed [`MAX_BYTES_PER_COMMAND`].
     pub(crate) async fn plan_command_sizes(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
         // The highest cost of any value that the collection has stored serves as a worst case for each stored image.
@@ -123,7 +124,7 @@ impl LocalReplica {
         let mut last_log_index = LogIndex::ZERO;
         // A deletion writes no new values, so their cost is 0.
         let images: Vec<_> = delete.ids.iter().map(|id| (id.clone(), 0)).collect();
-        for length in self.plan_command_sizes(request.collection_uid, images).await? {
+        for length in self.plan_command_sizes(request.uid(), images).await? {
             let part = DeleteRecords {
                 ids: delete.ids.drain(..length).collect(),
                 // Only the deletion of expired images has an expected version for each ID. Otherwise, `versions` is

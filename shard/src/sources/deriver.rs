@@ -15,6 +15,7 @@ use omma_cluster::embeddings::Embeddings;
 use omma_cluster::schema::FieldView;
 use omma_cluster::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_cluster::schema::values::{self, Values};
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{self, Attributes};
@@ -166,7 +167,7 @@ pub(crate) struct ImageContext<'a> {
     /// during a write. If it is set, decoding and embedding use the queues for background work.
     pub(crate) stored_image: Option<(&'a GroupRequestHeader, &'a str)>,
     /// During a write, the collection that receives the image.
-    pub(crate) collection_uid: Option<u64>,
+    pub(crate) collection_uid: Option<CollectionUid>,
     pub(crate) deadline: Deadline,
     /// The values that are stored, were sent by the client, or have been computed so far.
     pub(crate) values: Values,

@@ -11,6 +11,7 @@ use omma_cluster::schema::file_value::StoredFileAttributes;
 use omma_cluster::schema::image::is_in_rename_token;
 use omma_cluster::schema::values::{self, Values};
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
@@ -64,7 +65,7 @@ impl<'a> RecordBuilder<'a> {
             self.deadline,
             self.take_supplied_values(&mut image)?,
         );
-        context.collection_uid = Some(self.header.collection_uid);
+        context.collection_uid = Some(self.header.uid());
         let mut content_digest = Bytes::new();
         let mut replaces_embedding = false;
         let is_stale = self.is_stale_file(&image).await?;
@@ -136,7 +137,7 @@ impl<'a> RecordBuilder<'a> {
         }
 
         let state = self.state.clone();
-        let uid = self.header.collection_uid;
+        let uid = self.header.uid();
         let id = image.id.clone();
         let look_up = move || state.collection_snapshot(uid)?.is_stale(&id, external_version);
         self.node.run_blocking_for_client(self.flow.tenant, look_up).await
@@ -214,7 +215,7 @@ impl<'a> RecordBuilder<'a> {
         let fields: Vec<_> = derived_fields.map(|field| field.id).collect();
         let content = context.content.clone();
         let state = self.state.clone();
-        let uid = self.header.collection_uid;
+        let uid = self.header.uid();
         let id = id.to_owned();
         let hash_and_look_up = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());

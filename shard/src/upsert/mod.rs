@@ -16,6 +16,7 @@ use omma_cluster::schema::image::micros_to_timestamp;
 use omma_cluster::schema::inheritance::image_after_write;
 use omma_cluster::schema::update::apply_update;
 use omma_cluster::schema::{Schema, stored, values};
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_engine::StateError;
@@ -82,7 +83,7 @@ impl Upserter {
 
         // Split a large upsert into several Raft commands. `is_partial` marks a command that more records will follow.
         let costs = split::record_costs(&upsert.command, &remaining_records);
-        for length in replica.plan_command_sizes(upsert.header.collection_uid, costs).await? {
+        for length in replica.plan_command_sizes(upsert.header.uid(), costs).await? {
             let mut part = upsert.clone();
             part.command.records = remaining_records.drain(..length).collect();
             part.command.is_partial |= !remaining_records.is_empty();
@@ -117,7 +118,7 @@ impl Upserter {
                 .iter()
                 .flat_map(|record| &record.update)
                 .any(|update| update.condition.is_some());
-        let uid = header.collection_uid;
+        let uid = header.uid();
 
         let mut had_conflict = false;
         loop {
@@ -215,7 +216,7 @@ impl EvaluationInputs {
     ///
     /// Drops the remaining records once the event limit or the time limit is exceeded. Blocks on disk I/O.
     fn run(&self, state: &ImageState, mut upsert: UpsertRecords) -> Result<UpsertRecords, StateError> {
-        let snapshot = state.collection_snapshot(self.header.collection_uid)?;
+        let snapshot = state.collection_snapshot(self.header.uid())?;
         let schema = stored::from_header(&self.header);
         let condition_schema = schema_for_conditions(&self.header);
         let job_micros = upsert.job.as_ref().and_then(|job| job.create_micros);

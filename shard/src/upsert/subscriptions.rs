@@ -11,6 +11,7 @@ use omma_cluster::embeddings::Embeddings;
 use omma_cluster::plan::fusion;
 use omma_cluster::schema::values::{self, Values};
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::filter;
@@ -41,7 +42,7 @@ pub(crate) struct Subscriptions {
 /// Caches the current subscriptions of each collection.
 pub(crate) struct SubscriptionCache {
     metadata: MetadataStateMachine,
-    by_collection: Mutex<HashMap<u64, Arc<Subscriptions>>>,
+    by_collection: Mutex<HashMap<CollectionUid, Arc<Subscriptions>>>,
 }
 
 impl Subscriptions {
@@ -150,7 +151,12 @@ impl SubscriptionCache {
     }
 
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
-    pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
+    pub(crate) async fn get(
+        &self,
+        uid: CollectionUid,
+        min_id: u64,
+        deadline: Deadline,
+    ) -> Result<Arc<Subscriptions>, ApiError> {
         let mut changes = self.metadata.watch();
         // `last_subscription_id` is `None` if the collection was purged, in which case there is nothing to wait for.
         let includes_min_id =

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::CollectionUid;
 use parking_lot::Mutex;
 
 /// A collection may get this far ahead of the rate limit before its upserts are delayed.
@@ -19,7 +20,7 @@ pub(super) struct WritePacer {
     /// The inverse of the rate limit. Zero if there is no limit.
     time_per_image: Duration,
     /// When each bucket will be empty, by collection UID. Empty buckets are removed.
-    drain_times: Mutex<HashMap<u64, Instant>>,
+    drain_times: Mutex<HashMap<CollectionUid, Instant>>,
 }
 
 impl WritePacer {
@@ -36,7 +37,13 @@ impl WritePacer {
     /// Schedules an upsert of `image_count` images to the collection `uid`, and returns how long it must wait.
     ///
     /// The result is at most `max_delay`, so a client with very many concurrent upserts can exceed the rate.
-    pub(super) fn reserve(&self, uid: u64, image_count: usize, now: Instant, max_delay: Duration) -> Duration {
+    pub(super) fn reserve(
+        &self,
+        uid: CollectionUid,
+        image_count: usize,
+        now: Instant,
+        max_delay: Duration,
+    ) -> Duration {
         let cost = self.time_per_image * image_count as u32;
         let max_delay = max_delay.min(cost * MAX_QUEUE_LENGTH);
 
@@ -61,7 +68,7 @@ mod tests {
 
     /// Returns the delays in milliseconds of five concurrent upserts of 100 images to collection 1.
     fn delays_of_batches(pacer: &WritePacer, now: Instant) -> [u128; 5] {
-        std::array::from_fn(|_| pacer.reserve(1, 100, now, MAX_DELAY).as_millis())
+        std::array::from_fn(|_| pacer.reserve(CollectionUid(1), 100, now, MAX_DELAY).as_millis())
     }
 
     #[test]
@@ -78,8 +85,11 @@ mod tests {
         let pacer = WritePacer::new(1_000);
         let now = Instant::now();
         delays_of_batches(&pacer, now);
-        assert_eq!(pacer.reserve(1, 1, now, MAX_DELAY), Duration::from_millis(16));
-        assert_eq!(pacer.reserve(2, 100, now, MAX_DELAY), Duration::ZERO);
+        assert_eq!(
+            pacer.reserve(CollectionUid(1), 1, now, MAX_DELAY),
+            Duration::from_millis(16)
+        );
+        assert_eq!(pacer.reserve(CollectionUid(2), 100, now, MAX_DELAY), Duration::ZERO);
     }
 
     #[test]

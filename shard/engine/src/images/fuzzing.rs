@@ -5,6 +5,7 @@
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
+use omma_cluster::uid::CollectionUid;
 use omma_proto_internal::v1::{CheckpointManifest, StoredCollection, StoredOutcome, StoredRecord};
 use omma_raft::format::{read_message, read_u64, with_checksum};
 use omma_raft::store::Store;
@@ -33,7 +34,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
     let install_result = snapshot::install(&table, &raft_state, Box::new(chunks.into_iter()), &progress);
 
     if install_result.is_ok() {
-        for uid in 0..CHECKED_UID_LIMIT {
+        for uid in (0..CHECKED_UID_LIMIT).map(CollectionUid) {
             let encoded = table
                 .get(keys::collection(uid))
                 .unwrap_or_else(|error| panic!("{error}"));

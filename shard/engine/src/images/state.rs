@@ -12,6 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::{FieldId, GroupId};
 use omma_proto_internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
 use omma_raft::LogIndex;
@@ -207,7 +208,7 @@ impl ImageState {
     }
 
     /// Approximate memory of the indexes of one collection, in bytes.
-    pub fn collection_memory_bytes(&self, uid: u64) -> u64 {
+    pub fn collection_memory_bytes(&self, uid: CollectionUid) -> u64 {
         self.data()
             .collections
             .indexes(uid)
@@ -215,7 +216,7 @@ impl ImageState {
     }
 
     /// The measured recall of each vector index of a collection. Indexes without a measurement are omitted.
-    pub fn measured_recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
+    pub fn measured_recalls(&self, uid: CollectionUid) -> Vec<(FieldId, f32)> {
         let Some(indexes) = self.data().collections.indexes(uid) else {
             return Vec::new();
         };
@@ -227,7 +228,7 @@ impl ImageState {
     }
 
     /// Approximate size of the images and events of one collection in the store, in bytes.
-    pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
+    pub fn collection_disk_bytes(&self, uid: CollectionUid) -> u64 {
         /// Approximate size of an image's ID, record and keys.
         const OVERHEAD_BYTES_PER_IMAGE: u64 = 256;
 
@@ -237,7 +238,7 @@ impl ImageState {
     }
 
     /// The indexing backlog of a collection: the largest number of unindexed images in any of its vector indexes.
-    pub fn indexing_backlog(&self, uid: u64) -> usize {
+    pub fn indexing_backlog(&self, uid: CollectionUid) -> usize {
         let vectors = self
             .data()
             .collections
@@ -253,7 +254,7 @@ impl ImageState {
 
     /// Whether updates to a collection's attribute index are queued in memory, because a slow read holds the index's
     /// lock, or because a dropped field has yet to be removed from the index.
-    pub fn has_blocked_index_updates(&self, uid: u64) -> bool {
+    pub fn has_blocked_index_updates(&self, uid: CollectionUid) -> bool {
         let data = self.data();
         data.collections.indexes(uid).is_some_and(|indexes| {
             indexes.has_deferred_updates(data.applied_index())
@@ -266,7 +267,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the stored data cannot be read.
-    pub fn try_apply_deferred_index_updates(&self, uid: u64) -> Result<(), StateError> {
+    pub fn try_apply_deferred_index_updates(&self, uid: CollectionUid) -> Result<(), StateError> {
         let data = self.data();
         if let Some(indexes) = data.collections.indexes(uid) {
             indexes.try_apply_deferred_index_updates(data.applied_index())?;
@@ -275,14 +276,14 @@ impl ImageState {
     }
 
     /// Sets the tenant that owns a collection, so that indexing time is shared fairly between tenants.
-    pub fn set_tenant(&self, uid: u64, tenant: u64) {
+    pub fn set_tenant(&self, uid: CollectionUid, tenant: u64) {
         if let Some(indexes) = self.data().collections.indexes(uid) {
             indexes.tenant.store(tenant, Ordering::Relaxed);
         }
     }
 
     /// A collection's schema and counts, or `None` if this group has never seen it.
-    pub fn collection(&self, uid: u64) -> Option<Arc<StoredCollection>> {
+    pub fn collection(&self, uid: CollectionUid) -> Option<Arc<StoredCollection>> {
         self.data().collections.get(uid)
     }
 }

@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::uid::CollectionUid;
 use omma_index::{Quantization, dot};
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::image_command::Command;
@@ -47,7 +48,7 @@ use super::{ImageState, IndexingConfig};
 use crate::error::StateError;
 
 pub(crate) const DIMENSION: usize = 16;
-pub(crate) const UID: u64 = 7;
+pub(crate) const UID: CollectionUid = CollectionUid(7);
 
 /// Returns and prints the seed in `OMMA_SEED`, or a random one.
 pub(crate) fn seed() -> u64 {

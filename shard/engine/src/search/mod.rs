@@ -25,6 +25,7 @@ mod retrieve;
 mod select;
 
 use omma_cluster::slot::SlotSet;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_common::telemetry;
 use omma_proto_internal::v1::{GroupHits, GroupQuery};
@@ -42,8 +43,7 @@ use crate::metrics::{COMPARED_VECTORS, RESCORED_IMAGES};
 /// The parameters of a search that are not part of the query itself.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SearchOptions<'a> {
-    /// The UID of the collection.
-    pub uid: u64,
+    pub uid: CollectionUid,
     /// Restricts the search to the images in these hash slots. The caller searches the other slots in other shard
     /// groups. `None` means all slots that this group serves.
     pub slots: Option<&'a SlotSet>,

@@ -1,3 +1,4 @@
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::filter;
 use omma_proto::v1::{JobState, Model, VectorSpace, Weights};
 use omma_proto_internal::v1::{StartDeletion, SubscriptionEntry};
@@ -193,9 +194,9 @@ fn models_weights_and_quotas_are_held_until_the_purge() {
 fn a_lagging_node_accepts_requests_for_an_undeleted_collection() {
     let mut metadata = cluster();
     metadata.version = 5;
-    assert!(!is_deleted_since(&metadata, 1, 4));
+    assert!(!is_deleted_since(&metadata, CollectionUid(1), 4));
 
     delete_until(&mut metadata, 10);
-    assert!(is_deleted_since(&metadata, 1, 4));
-    assert!(!is_deleted_since(&metadata, 1, 6));
+    assert!(is_deleted_since(&metadata, CollectionUid(1), 4));
+    assert!(!is_deleted_since(&metadata, CollectionUid(1), 6));
 }

@@ -1,5 +1,6 @@
 //! The records of duplicate detection jobs. Such a job has two stages, and continues where the previous one stopped.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{CompleteDuplicates, DuplicatesStage, JobEntry, JobProgress, Metadata, StartDuplicates};
@@ -27,8 +28,8 @@ pub fn finds_duplicates(job: &JobEntry) -> bool {
 /// # Errors
 /// Fails if the collection does not exist.
 pub(crate) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> CommandResult {
-    let collection = live_collection(metadata, start.collection_uid)?.clone();
-    let queue = Queue::Duplicates(collection.uid);
+    let collection = live_collection(metadata, start.uid())?.clone();
+    let queue = Queue::Duplicates(collection.uid());
     let queued_id = queue
         .jobs(metadata)
         .find(|job| job.state() == JobState::Queued)
@@ -59,11 +60,11 @@ fn has_reported_progress(job: &JobEntry) -> bool {
 
 /// Returns the collection's latest duplicate detection job that has reported progress. Its `parts` hold a cursor for
 /// each shard group, up to which the group's images have been checked for duplicates.
-fn job_with_duplicate_cursors(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
+fn job_with_duplicate_cursors(metadata: &Metadata, uid: CollectionUid) -> Option<&JobEntry> {
     metadata
         .jobs
         .iter()
-        .rfind(|job| job.collection_uid == uid && finds_duplicates(job) && has_reported_progress(job))
+        .rfind(|job| job.uid() == uid && finds_duplicates(job) && has_reported_progress(job))
 }
 
 /// Copies the cursors of the previous duplicate detection job to `metadata.jobs[position]`, so that the new job
@@ -73,7 +74,7 @@ pub(super) fn inherit_cursors(metadata: &mut Metadata, position: usize) {
     if !finds_duplicates(job) || has_reported_progress(job) {
         return;
     }
-    let Some(previous) = job_with_duplicate_cursors(metadata, job.collection_uid) else {
+    let Some(previous) = job_with_duplicate_cursors(metadata, job.uid()) else {
         return;
     };
     let parts = previous
@@ -92,6 +93,6 @@ pub(super) fn inherit_cursors(metadata: &mut Metadata, position: usize) {
 /// Whether `job` records how far its collection has been checked for duplicates. Such a job must be kept, because
 /// duplicate detection is incremental: the next job continues from this job's scan positions (cursors).
 pub(super) fn has_needed_cursors(metadata: &Metadata, job: &JobEntry) -> bool {
-    let uid = job.collection_uid;
+    let uid = job.uid();
     finds_duplicates(job) && job_with_duplicate_cursors(metadata, uid).is_some_and(|latest| latest.id == job.id)
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use omma_cluster::tenant;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{JobEntry, Metadata};
 
 use super::duplicates::has_needed_cursors;
@@ -16,8 +17,8 @@ pub(super) const MAX_ENDED_JOBS: usize = 100;
 /// Limits the history to [`MAX_ENDED_JOBS`] ended jobs. The tenants with the most ended jobs lose their oldest jobs
 /// first.
 pub(super) fn trim(metadata: &mut Metadata) {
-    let tenants: HashMap<u64, &str> = stored_entries(metadata)
-        .filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::for_collection(entry))))
+    let tenants: HashMap<CollectionUid, &str> = stored_entries(metadata)
+        .filter_map(|entry| Some((entry.collection.as_ref()?.uid(), tenant::for_collection(entry))))
         .collect();
     let mut newest_first: Vec<&JobEntry> = metadata
         .jobs
@@ -32,7 +33,7 @@ pub(super) fn trim(metadata: &mut Metadata) {
     let mut ranks_and_job_ids = Vec::new();
     for job in newest_first {
         let count = job_counts_by_tenant
-            .entry(tenants.get(&job.collection_uid).copied())
+            .entry(tenants.get(&job.uid()).copied())
             .or_default();
         ranks_and_job_ids.push((*count, job.id));
         *count += 1;

@@ -8,20 +8,21 @@
 
 use std::collections::HashMap;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::{JobEntry, Metadata};
 
 use super::duplicates::inherit_cursors;
 use super::{finds_duplicates, has_ended, has_filter};
 
-/// A job queue. Each variant holds the UID of its collection. Backfills, which compute a field for existing images,
-/// can run concurrently and have no queue.
+/// One of a collection's job queues. Backfills, which compute a field for existing images, can run concurrently and
+/// have no queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Queue {
     /// Updates and deletions by filter.
-    ByFilter(u64),
+    ByFilter(CollectionUid),
     /// Searches for duplicates.
-    Duplicates(u64),
+    Duplicates(CollectionUid),
 }
 
 impl Queue {
@@ -30,9 +31,9 @@ impl Queue {
         if has_ended(job) {
             None
         } else if has_filter(job) {
-            Some(Self::ByFilter(job.collection_uid))
+            Some(Self::ByFilter(job.uid()))
         } else if finds_duplicates(job) {
-            Some(Self::Duplicates(job.collection_uid))
+            Some(Self::Duplicates(job.uid()))
         } else {
             None
         }

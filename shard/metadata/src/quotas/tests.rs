@@ -1,3 +1,4 @@
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::filter;
 use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_BYTES};
 use omma_proto::v1::Subscription;
@@ -51,9 +52,9 @@ fn set_alias(name: &str, collection: &str) -> Command {
     })
 }
 
-fn subscription(collection_uid: u64, name: &str) -> SubscriptionEntry {
+fn subscription(collection_uid: CollectionUid, name: &str) -> SubscriptionEntry {
     SubscriptionEntry {
-        collection_uid,
+        collection_uid: collection_uid.0,
         subscription: Some(Subscription {
             name: name.into(),
             retention: Some(prost_types::Duration { seconds: 60, nanos: 0 }),
@@ -117,7 +118,7 @@ fn a_key_for_the_collections_of_several_tenants_gets_one_share() {
     };
 
     for n in 0..100 {
-        let command = Command::CreateSubscription(subscription(n % 10 + 1, &format!("s{n}")));
+        let command = Command::CreateSubscription(subscription(CollectionUid(n % 10 + 1), &format!("s{n}")));
         let _ = run(&mut metadata, &key, command);
     }
     assert_eq!(metadata.subscriptions.len() as u64, key.subscriptions / 2);
@@ -131,7 +132,7 @@ fn random_cluster(rng: &mut StdRng) -> Metadata {
         let existing = collections(&metadata);
         let command = match (rng.random_range(0..3), existing.choose(rng)) {
             (0, Some(target)) => set_alias(&name, &target.name),
-            (1, Some(target)) => Command::CreateSubscription(subscription(target.uid, &name)),
+            (1, Some(target)) => Command::CreateSubscription(subscription(target.uid(), &name)),
             _ => create_for(&format!("tenant{}", n / 60), &name),
         };
         let _ = run(&mut metadata, &small_quotas(), command);
@@ -143,7 +144,7 @@ fn restore(target: &mut Metadata, source: &Metadata, order: &[Collection], quota
     for saved in order {
         let command = Command::RestoreCollection(RestoreCollection {
             collection: Some(saved.clone()),
-            subscriptions: subscriptions::collection_subscriptions(source, saved.uid).to_vec(),
+            subscriptions: subscriptions::collection_subscriptions(source, saved.uid()).to_vec(),
             backup_id: String::new(),
         });
         run(target, quotas, command)?;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_common::retry::Backoff;
 use omma_engine::images::QuerySamples;
@@ -61,7 +62,7 @@ pub(crate) async fn run(config: &ShardConfig, models: &Models) {
 
 /// Finds and reads the query samples of fields.
 trait SampleProvider: Sync {
-    fn find_source(&self, collection_uid: u64, field: FieldId) -> Option<SampleSource>;
+    fn find_source(&self, collection_uid: CollectionUid, field: FieldId) -> Option<SampleSource>;
 
     fn load<'a>(&'a self, source: &'a SampleSource) -> BoxFuture<'a, Result<QuerySample, LoadError>>;
 }
@@ -73,7 +74,7 @@ struct NodeProvider<'a> {
 }
 
 impl SampleProvider for NodeProvider<'_> {
-    fn find_source(&self, collection_uid: u64, field: FieldId) -> Option<SampleSource> {
+    fn find_source(&self, collection_uid: CollectionUid, field: FieldId) -> Option<SampleSource> {
         let text_encoder_id = |space_id: &str| {
             let model = self.models.get(space_id)?;
             let info = model.info();
@@ -196,7 +197,7 @@ impl Entry {
 fn reconcile(
     entries: &mut HashMap<SampleSource, Entry>,
     samples: &QuerySamples,
-    find_source: impl Fn(u64, FieldId) -> Option<SampleSource>,
+    find_source: impl Fn(CollectionUid, FieldId) -> Option<SampleSource>,
 ) {
     let mut used_sources = HashSet::new();
     for (uid, field) in samples.requested_fields() {
@@ -256,6 +257,9 @@ mod tests {
 
     use super::*;
 
+    const FIRST: CollectionUid = CollectionUid(1);
+    const SECOND: CollectionUid = CollectionUid(2);
+
     fn prompts_source(text_encoder_id: &str) -> SampleSource {
         SampleSource::Prompts {
             space_id: "space".into(),
@@ -270,19 +274,22 @@ mod tests {
         reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
         assert!(entries.is_empty());
 
-        assert!(samples.get(1, 7).is_none() && samples.get(2, 7).is_none());
+        assert!(samples.get(FIRST, 7).is_none() && samples.get(SECOND, 7).is_none());
         reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
         let sample = Arc::new(QuerySample::new(2, &[1.0, 0.0, 0.0, 1.0]).unwrap());
         entries.get_mut(&prompts_source("old")).unwrap().sample = Some(sample.clone());
         reconcile(&mut entries, &samples, |_, _| Some(prompts_source("old")));
-        assert!(Arc::ptr_eq(&samples.get(1, 7).unwrap(), &samples.get(2, 7).unwrap()));
+        assert!(Arc::ptr_eq(
+            &samples.get(FIRST, 7).unwrap(),
+            &samples.get(SECOND, 7).unwrap()
+        ));
         assert!(!entries[&prompts_source("old")].is_due(Instant::now()));
 
         // The source of the first field changes, and the second field is dropped.
         reconcile(&mut entries, &samples, |uid, _| {
-            (uid == 1).then(|| prompts_source("new"))
+            (uid == FIRST).then(|| prompts_source("new"))
         });
-        assert_eq!(samples.requested_fields(), [(1, 7)]);
+        assert_eq!(samples.requested_fields(), [(FIRST, 7)]);
         assert_eq!(Arc::strong_count(&sample), 1);
         assert!(entries[&prompts_source("new")].is_due(Instant::now()));
     }
@@ -321,7 +328,7 @@ mod tests {
     struct BlockedPrompts;
 
     impl SampleProvider for BlockedPrompts {
-        fn find_source(&self, _: u64, field: FieldId) -> Option<SampleSource> {
+        fn find_source(&self, _: CollectionUid, field: FieldId) -> Option<SampleSource> {
             if field == PROMPTS_FIELD {
                 return Some(prompts_source("encoder"));
             }
@@ -350,12 +357,12 @@ mod tests {
         };
 
         // Looking up a sample requests it.
-        assert!(samples.get(1, PROMPTS_FIELD).is_none());
+        assert!(samples.get(FIRST, PROMPTS_FIELD).is_none());
         let mut loading_prompts = Box::pin(loader.load_next());
         assert!(timeout(4 * CHECK_INTERVAL, &mut loading_prompts).await.is_err());
 
-        assert!(samples.get(1, SUPPLIED_FIELD).is_none());
+        assert!(samples.get(FIRST, SUPPLIED_FIELD).is_none());
         assert!(timeout(4 * CHECK_INTERVAL, &mut loading_prompts).await.is_err());
-        assert!(samples.get(1, SUPPLIED_FIELD).is_some());
+        assert!(samples.get(FIRST, SUPPLIED_FIELD).is_some());
     }
 }

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_common::models::strip_uncropped_suffix;
 use omma_metadata::lookup::stored_collections;
@@ -62,9 +63,9 @@ impl fmt::Display for SampleSource {
 }
 
 /// Looks up a field of the collection with the given UID.
-pub(super) fn find_field(metadata: &Metadata, uid: u64, field: FieldId) -> Option<FieldView<'_>> {
+pub(super) fn find_field(metadata: &Metadata, uid: CollectionUid, field: FieldId) -> Option<FieldView<'_>> {
     let mut collections = stored_collections(metadata);
-    let collection = collections.find(|collection| collection.uid == uid)?;
+    let collection = collections.find(|collection| collection.uid() == uid)?;
     Schema::from(collection).get(field)
 }
 

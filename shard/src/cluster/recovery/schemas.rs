@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use omma_cluster::schema::built_in::LAST_RESERVED_ID;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::source;
 use omma_engine::images::schema_of;
@@ -22,9 +23,9 @@ pub(super) struct SchemaDifferences {
 }
 
 pub(super) fn compare(metadata: &Metadata, contents: &BTreeMap<GroupId, GroupContent>) -> SchemaDifferences {
-    let mut copies_by_uid: BTreeMap<u64, Vec<&StoredCollection>> = BTreeMap::new();
+    let mut copies_by_uid: BTreeMap<CollectionUid, Vec<&StoredCollection>> = BTreeMap::new();
     for stored in contents.values().flat_map(|content| &content.collections) {
-        copies_by_uid.entry(stored.uid).or_default().push(stored);
+        copies_by_uid.entry(stored.uid()).or_default().push(stored);
     }
 
     let mut differences = SchemaDifferences::default();
@@ -32,12 +33,12 @@ pub(super) fn compare(metadata: &Metadata, contents: &BTreeMap<GroupId, GroupCon
     let retained_entries = retained.flat_map(|deleted| &deleted.entry);
     for entry in metadata.collections.iter().chain(retained_entries) {
         if let Some(collection) = &entry.collection
-            && let Some(copies) = copies_by_uid.get(&collection.uid)
+            && let Some(copies) = copies_by_uid.get(&collection.uid())
         {
             differences.compare_collection(entry, collection, &merge(copies));
         }
     }
-    for (_, copies) in copies_by_uid.range(metadata.next_collection_uid..) {
+    for (_, copies) in copies_by_uid.range(CollectionUid(metadata.next_collection_uid)..) {
         differences.adopt_collection(&merge(copies));
     }
     differences
@@ -110,7 +111,7 @@ impl SchemaDifferences {
         if stored.dropped {
             return;
         }
-        let name = format!("recovered-{}", stored.uid);
+        let name = format!("recovered-{}", stored.uid());
         self.warnings.push(format!(
             "the name and settings of a new collection are lost; its images are in {name}"
         ));

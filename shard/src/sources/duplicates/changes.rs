@@ -7,6 +7,7 @@ use std::sync::Arc;
 use omma_cluster::duplicates::state;
 use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
 use omma_cluster::schema::values::Values;
+use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::namespace_prefix;
@@ -31,7 +32,7 @@ pub(crate) async fn apply_changes(
     deadline: Deadline,
 ) -> Result<LogIndex, ApiError> {
     let changes = Arc::new(changes);
-    let uid = header.collection_uid;
+    let uid = header.uid();
     loop {
         let images = replica.state.clone();
         let changes = changes.clone();

@@ -15,6 +15,7 @@ use omma_cluster::duplicates::relation::{can_share_group, identical, is_copy};
 use omma_cluster::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
@@ -168,7 +169,7 @@ impl<'a> DuplicateFinder<'a> {
                 .node
                 .admission
                 .accounts
-                .tenant_id_for_collection(self.collection.header.collection_uid),
+                .tenant_id_for_collection(self.collection.header.uid()),
         }
     }
 

@@ -10,6 +10,7 @@ use omma_cluster::duplicates::namespaces::is_namespaced_key;
 use omma_cluster::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
 use omma_cluster::schema::built_in::DUPLICATES;
 use omma_cluster::slot::slot_set;
+use omma_cluster::uid::HasUid;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::filter::{all_of, equals, exists};
 use omma_common::ids::FieldId;
@@ -48,15 +49,14 @@ pub(crate) fn find(
 ) -> Result<GetKeptCopiesResponse, StateError> {
     let expiry = Expiry::from_header(header);
     let slots = slot_set(&request.slots);
-    let (snapshot, (members, mut selections)) =
-        state.snapshot_and_select(header.collection_uid, Some(&slots), |evaluator| {
-            let members = MatchingDuplicates::select(evaluator, request, expiry.as_ref());
-            let mut selections = vec![members.content_keys(evaluator.index)];
-            if let Some(keywords) = &request.keywords {
-                selections.extend(members.content_keys_by_term(evaluator.index, keywords));
-            }
-            (members, selections)
-        })?;
+    let (snapshot, (members, mut selections)) = state.snapshot_and_select(header.uid(), Some(&slots), |evaluator| {
+        let members = MatchingDuplicates::select(evaluator, request, expiry.as_ref());
+        let mut selections = vec![members.content_keys(evaluator.index)];
+        if let Some(keywords) = &request.keywords {
+            selections.extend(members.content_keys_by_term(evaluator.index, keywords));
+        }
+        (members, selections)
+    })?;
 
     // A vector search can find a kept copy only if it has a value in one of the searched fields.
     if !all_images_have_one_of(&snapshot, &request.field_ids) {

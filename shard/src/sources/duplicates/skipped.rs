@@ -7,6 +7,7 @@
 use omma_cluster::duplicates::state::SKIP_REASON_ATTRIBUTE;
 use omma_cluster::schema::built_in::THUMBNAIL;
 use omma_cluster::slot::SlotSet;
+use omma_cluster::uid::CollectionUid;
 use omma_common::filter::{all_of, equals, exists, not};
 use omma_engine::StateError;
 use omma_engine::images::{ImageState, SkipCriteria};
@@ -29,7 +30,12 @@ pub(crate) fn criteria() -> SkipCriteria {
 ///
 /// During resharding the group also holds images of other slots. If `exact` is set, a slow scan excludes these images.
 /// Otherwise the count may include them.
-pub(crate) fn count(state: &ImageState, collection_uid: u64, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
+pub(crate) fn count(
+    state: &ImageState,
+    collection_uid: CollectionUid,
+    slots: &SlotSet,
+    exact: bool,
+) -> Result<u64, StateError> {
     // Images without a thumbnail are counted separately below, so this filter must not count them again.
     let skipped_with_thumbnail = all_of([
         retry_mark(),

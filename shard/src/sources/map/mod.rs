@@ -7,6 +7,7 @@
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
 use omma_cluster::schema::FieldView;
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_PCA_DIMENSION;
 use omma_common::source;
@@ -74,7 +75,7 @@ fn current_settings(field: FieldView<'_>, image: &ImageContext<'_>) -> MapSettin
     let metadata = image.node.cluster.metadata.current();
     let mut collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
     let current_field = collections
-        .find(|collection| Some(collection.uid) == image.collection_uid)
+        .find(|collection| Some(collection.uid()) == image.collection_uid)
         .and_then(|collection| collection.fields.iter().find(|other| other.id == field.id));
     let settings = &current_field.unwrap_or(field.definition()).map;
     settings.as_deref().cloned().unwrap_or_default()

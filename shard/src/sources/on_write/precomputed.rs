@@ -5,6 +5,7 @@ use bytes::Bytes;
 use omma_cluster::embeddings::Embeddings;
 use omma_cluster::schema::values::Values;
 use omma_cluster::schema::{FieldView, Schema};
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::models::is_uncropped_space;
@@ -73,7 +74,7 @@ impl<'a> RecordBuilder<'a> {
     async fn lock_sampler(&self, field_id: FieldId) -> Result<OwnedMutexGuard<Sampler>, ApiError> {
         let sampler = self.node.inference.samplers.get_or_create(SamplerKey {
             load_id: self.load_id,
-            collection_uid: self.header.collection_uid,
+            collection_uid: self.header.uid(),
             field_id,
         });
         self.deadline.run("checking embeddings", sampler.lock_owned()).await

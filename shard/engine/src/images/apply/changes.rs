@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
     ImageCommand, ImageOutcome, ImageRejection, StoredCollection, StoredOutcome, SubscriptionKey,
@@ -40,9 +41,9 @@ pub(super) struct PendingChanges<'a> {
     /// The replica's key-value table, overlaid with the writes of the batch.
     pub(super) staged: StagedTable<'a>,
     /// The collections that the batch changes.
-    pub(super) collections: HashMap<u64, StoredCollection>,
+    pub(super) collections: HashMap<CollectionUid, StoredCollection>,
     /// The index updates of the batch, in order, by collection UID.
-    pub(super) index_changes: BTreeMap<u64, Vec<IndexChange>>,
+    pub(super) index_changes: BTreeMap<CollectionUid, Vec<IndexChange>>,
     /// The subscriptions whose events the batch changes.
     pub(super) subscriptions: HashSet<SubscriptionKey>,
     /// The state of each slot in this group after the batch, such as whether the slot is writable.
@@ -80,23 +81,21 @@ impl<'a> PendingChanges<'a> {
             return Ok(rejection_outcome(ImageRejection::Invalid).encode_to_vec().into());
         };
 
-        if last_job_id.is_some_and(|job_id| self.has_job_after(collection_uid, job_id)) {
+        let uid = CollectionUid(collection_uid);
+        if last_job_id.is_some_and(|job_id| self.has_job_after(uid, job_id)) {
             return Ok(rejection_outcome(ImageRejection::StaleSchema).encode_to_vec().into());
         }
 
         if request_id.is_empty() {
-            return Ok(self
-                .execute(collection_uid, log_index, operation)?
-                .encode_to_vec()
-                .into());
+            return Ok(self.execute(uid, log_index, operation)?.encode_to_vec().into());
         }
-        self.execute_once(collection_uid, log_index, request_id, request_scope, operation)
+        self.execute_once(uid, log_index, request_id, request_scope, operation)
     }
 
     /// Executes the part of a request that no earlier attempt has executed, and stores the outcome for later retries.
     fn execute_once(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         request_id: String,
         request_scope: u64,
@@ -109,11 +108,9 @@ impl<'a> PendingChanges<'a> {
 
         // An earlier attempt may have gone to a collection that has since been dropped and replaced. Its response would
         // describe images that no longer exist, and executing the request again could damage the new collection.
-        let was_replaced = |earlier_uid: u64| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
-        if earlier_outcomes
-            .iter()
-            .any(|earlier| was_replaced(earlier.collection_uid))
-        {
+        let was_replaced =
+            |earlier_uid: CollectionUid| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
+        if earlier_outcomes.iter().any(|earlier| was_replaced(earlier.uid())) {
             return Ok(rejection_outcome(ImageRejection::RequestIdReused)
                 .encode_to_vec()
                 .into());
@@ -139,14 +136,14 @@ impl<'a> PendingChanges<'a> {
         let mut outcome = self.execute_remaining(uid, log_index, operation, &earlier_outcomes, &known_effects)?;
         // A request ID with a scope is valid across collections, so report the collection of the first attempt.
         if is_delete && request_scope != NO_REQUEST_SCOPE {
-            outcome.collection_uid = earlier_outcomes.first().map_or(uid, |first| first.collection_uid);
+            outcome.collection_uid = earlier_outcomes.first().map_or(uid.0, |first| first.collection_uid);
         }
 
         let encoded = Bytes::from(outcome.encode_to_vec());
         if should_store_outcome(&outcome, request_scope) {
             let new_outcome = StoredOutcome {
                 log_index: log_index.0,
-                collection_uid: uid,
+                collection_uid: uid.0,
                 request_id,
                 request_scope,
                 outcome: encoded.clone(),
@@ -165,7 +162,7 @@ impl<'a> PendingChanges<'a> {
     /// outcomes of the earlier attempts.
     fn execute_remaining(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         operation: Command,
         earlier_outcomes: &[StoredOutcome],
@@ -193,7 +190,12 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Executes an operation without checking for retries.
-    fn execute(&mut self, uid: u64, log_index: LogIndex, operation: Command) -> Result<ImageOutcome, StateError> {
+    fn execute(
+        &mut self,
+        uid: CollectionUid,
+        log_index: LogIndex,
+        operation: Command,
+    ) -> Result<ImageOutcome, StateError> {
         match operation {
             Command::Upsert(upsert) => self.upsert(uid, log_index, upsert),
             Command::SetFields(set) => self.set_fields(uid, log_index, set),
@@ -226,24 +228,24 @@ impl<'a> PendingChanges<'a> {
 
     /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the
     /// collection.
-    pub(super) fn is_dropped(&self, uid: u64) -> Option<bool> {
+    pub(super) fn is_dropped(&self, uid: CollectionUid) -> Option<bool> {
         let changed = self.collections.get(&uid).map(|collection| collection.dropped);
         changed.or_else(|| self.data.collections.get(uid).map(|collection| collection.dropped))
     }
 
     /// Whether the group knows an update or deletion by filter that is newer than the job `job_id`.
-    fn has_job_after(&self, uid: u64, job_id: u64) -> bool {
+    fn has_job_after(&self, uid: CollectionUid, job_id: u64) -> bool {
         let changed = self.collections.get(&uid).map(last_job_id);
         let newest_id = changed.or_else(|| self.data.collections.get(uid).as_deref().map(last_job_id));
         newest_id > Some(job_id)
     }
 
     /// Returns a writer for a collection. Creates the collection if this group has never seen it.
-    pub(super) fn writer(&mut self, uid: u64) -> CollectionWriter<'_, 'a> {
+    pub(super) fn writer(&mut self, uid: CollectionUid) -> CollectionWriter<'_, 'a> {
         let load = || match self.data.collections.get(uid) {
             Some(collection) => Arc::unwrap_or_clone(collection),
             None => StoredCollection {
-                uid,
+                uid: uid.0,
                 ..Default::default()
             },
         };

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{
     DeleteRecords, ImageCommand, ImageOutcome, ImageRejection, UpsertMode, UpsertRecord, UpsertRecords,
@@ -24,19 +25,19 @@ const DROP_TAG: &[u8] = b"drop";
 const FINGERPRINT_BYTES: usize = 16;
 
 /// Builds a command whose request ID is scoped to its collection. An empty `request_id` disables retry detection.
-pub fn build(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
+pub fn build(request_id: &str, collection_uid: CollectionUid, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
         // Scope 0 means that the request ID is unique within the collection.
         request_scope: 0,
-        collection_uid,
+        collection_uid: collection_uid.0,
         command: Some(command),
         last_job_id: None,
     }
 }
 
 /// Encodes a command for the log.
-pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes {
+pub fn encode(request_id: &str, collection_uid: CollectionUid, command: Command) -> Bytes {
     build(request_id, collection_uid, command).encode_to_vec().into()
 }
 

@@ -3,6 +3,7 @@
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{DeleteRecords, ImageOutcome, ImageRejection, StoredSchema};
 use omma_raft::LogIndex;
@@ -20,7 +21,7 @@ impl PendingChanges<'_> {
     /// Deletes images by ID. An image whose expected version or etag does not match is kept, and reported as not found.
     pub(super) fn delete(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         delete: DeleteRecords,
     ) -> Result<ImageOutcome, StateError> {
@@ -55,7 +56,7 @@ impl PendingChanges<'_> {
 
     /// Removes an image or its tombstone on behalf of a slot move, without checking that its slot is writable. Returns
     /// whether the image existed.
-    pub(super) fn delete_for_slot_move(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
+    pub(super) fn delete_for_slot_move(&mut self, uid: CollectionUid, id: &str) -> Result<bool, StateError> {
         let collection_exists = self.is_dropped(uid) == Some(false);
         if !collection_exists {
             return Ok(false);
@@ -70,7 +71,7 @@ impl PendingChanges<'_> {
     }
 
     /// Drops a collection. Its records are removed in the background, because there may be millions.
-    pub(super) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
+    pub(super) fn drop_collection(&mut self, uid: CollectionUid) -> ImageOutcome {
         let CollectionWriter {
             collection,
             removed_bytes,

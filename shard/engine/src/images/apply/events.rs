@@ -5,6 +5,7 @@
 //! *event log* for each group that produced events for it, ordered by an increasing integer *key*. The log's *head* is
 //! a special entry, at key 0, that records the key of the last event that was removed.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{
     DeleteEvents, EventPosition, ImageOutcome, ImageRejection, ImportEvents, StoredEvent, SubscriptionKey,
 };
@@ -29,7 +30,7 @@ impl CollectionWriter<'_, '_> {
 
     /// Removes and returns the event or log head at `position`.
     fn take_event(&mut self, position: EventPosition) -> Result<Option<StoredEvent>, StateError> {
-        let removed_event = read_event(self.staged, self.collection.uid, position)?;
+        let removed_event = read_event(self.staged, self.collection.uid(), position)?;
         if let Some(removed_event) = &removed_event {
             remove_event(&mut self.staged.batch, self.collection, removed_event);
         }
@@ -57,7 +58,11 @@ impl CollectionWriter<'_, '_> {
 
 impl PendingChanges<'_> {
     /// Removes expired events, and the events of deleted subscriptions.
-    pub(super) fn delete_events(&mut self, uid: u64, command: DeleteEvents) -> Result<ImageOutcome, StateError> {
+    pub(super) fn delete_events(
+        &mut self,
+        uid: CollectionUid,
+        command: DeleteEvents,
+    ) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so reading them here could give a
         // different result on each replica.
         // `is_dropped` returns `None` for a collection that this group has never seen.
@@ -83,7 +88,11 @@ impl PendingChanges<'_> {
     }
 
     /// Stores the events and log heads of a group that resharding has emptied. Events that already exist are skipped.
-    pub(super) fn import_events(&mut self, uid: u64, command: ImportEvents) -> Result<ImageOutcome, StateError> {
+    pub(super) fn import_events(
+        &mut self,
+        uid: CollectionUid,
+        command: ImportEvents,
+    ) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
         let is_schema_missing = schema.last_field_id == 0;
         let no_records = &[];

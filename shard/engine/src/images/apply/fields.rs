@@ -7,6 +7,7 @@
 use omma_cluster::schema::stored;
 use omma_cluster::schema::values::Values;
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{
@@ -31,7 +32,7 @@ impl PendingChanges<'_> {
     /// Field IDs only grow, so the merge is safe even if `new_schema` is stale. A field whose ID is above the
     /// collection's `last_field_id` is added. A field that `new_schema` lacks is dropped, unless its ID shows that it
     /// was created after `new_schema`. The values of dropped fields are removed in the background.
-    pub(super) fn merge_schema(&mut self, uid: u64, new_schema: &StoredSchema) -> Result<(), ImageRejection> {
+    pub(super) fn merge_schema(&mut self, uid: CollectionUid, new_schema: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRejection::CollectionDropped);
         }
@@ -90,7 +91,7 @@ impl PendingChanges<'_> {
     /// value.
     pub(super) fn merge_schema_unless_stale(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         new_schema: &StoredSchema,
     ) -> Result<(), ImageRejection> {
         self.merge_schema(uid, new_schema)?;
@@ -105,7 +106,7 @@ impl PendingChanges<'_> {
     /// Stores the values that a job has computed for one field, and returns the effect on each document.
     pub(super) fn set_fields(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         command: SetFields,
     ) -> Result<ImageOutcome, StateError> {

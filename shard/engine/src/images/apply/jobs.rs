@@ -5,6 +5,7 @@
 //! an image, and never on one that was written after it.
 
 use omma_cluster::job_counts;
+use omma_cluster::uid::HasUid;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{
     AttributeLimits, ImageOutcome, ImportedJobs, JobCount, JobWrite, RecordDetails, RecordProblem, StoredRecord,
@@ -22,7 +23,7 @@ use crate::images::{Document, Expiry, last_job_id, schema_of};
 impl PendingChanges<'_> {
     /// Merges what the source group of a slot move knows about the jobs of a collection.
     pub(super) fn import_jobs(&mut self, imported: ImportedJobs) {
-        let uid = imported.collection_uid;
+        let uid = imported.uid();
         let (Some(schema), Some(jobs)) = (imported.schema, imported.jobs) else {
             return;
         };

@@ -3,11 +3,12 @@
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. It
 //! also transfers *outcomes*: the results of recent requests, which are stored so that a retry gets the same response.
 //!
-//! In all methods, `index` is the Raft log index of the command, and `uid` identifies the collection.
+//! In all methods, `index` is the Raft log index of the command.
 
 use std::sync::Arc;
 
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_proto_internal::v1::{
     AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, ResetSlots, SlotState, StoredOutcome,
 };
@@ -54,7 +55,7 @@ impl PendingChanges<'_> {
     /// Imports a batch of changes from the source group of a slot move. Rejects the batch if it is out of order.
     pub(super) fn import_moved_records(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         index: LogIndex,
         import: ImportRecords,
     ) -> Result<ImageOutcome, StateError> {
@@ -86,7 +87,7 @@ impl PendingChanges<'_> {
 
         // Drop the collections that the source group has dropped, including those that this group has never seen
         // (`is_dropped` returns `None` for them).
-        for dropped_uid in dropped_uids {
+        for dropped_uid in dropped_uids.into_iter().map(CollectionUid) {
             if self.is_dropped(dropped_uid) != Some(true) {
                 self.drop_collection(dropped_uid);
             }
@@ -146,7 +147,11 @@ impl PendingChanges<'_> {
     }
 
     /// Deletes images and tombstones whose slots have moved to another group. IDs in other slots are ignored.
-    pub(super) fn purge_moved_records(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
+    pub(super) fn purge_moved_records(
+        &mut self,
+        uid: CollectionUid,
+        purge: PurgeRecords,
+    ) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {
             if self.slots.state(slot_of(&id)) == SlotState::Gone && self.delete_for_slot_move(uid, &id)? {

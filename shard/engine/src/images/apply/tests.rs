@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use omma_cluster::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_cluster::uid::CollectionUid;
 use omma_proto::attributes::integer;
 use omma_proto::v1::{AttributeUpdate, WriteEffect};
 use omma_proto_internal::v1::image_command::Command;
@@ -22,6 +23,8 @@ use super::*;
 use crate::images::replica::Replica;
 use crate::images::tests::support::{FIRST, embedded, embedding_value, one_vector, upsert_in, with_value};
 use crate::images::{Document, IndexingConfig};
+
+const UID: CollectionUid = CollectionUid(1);
 
 /// Opens an empty replica in a temporary directory.
 fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
@@ -57,7 +60,7 @@ fn upsert_image(mode: UpsertMode, x: f32, thumbnail: &'static str) -> Bytes {
 }
 
 fn stored(changes: &mut PendingChanges<'_>, id: &str) -> Document {
-    changes.writer(1).find_document(id).unwrap().unwrap()
+    changes.writer(UID).find_document(id).unwrap().unwrap()
 }
 
 fn delete(ids: &[&str]) -> Bytes {
@@ -67,7 +70,7 @@ fn delete(ids: &[&str]) -> Bytes {
         ..Default::default()
     }));
     ImageCommand {
-        collection_uid: 1,
+        collection_uid: UID.0,
         command,
         ..ImageCommand::default()
     }
@@ -183,7 +186,7 @@ fn an_update_of_attributes_touches_no_vector_index() {
             ..Default::default()
         };
 
-        run(&mut changes, index, &encode("", 1, Command::Upsert(upsert)));
+        run(&mut changes, index, &encode("", UID, Command::Upsert(upsert)));
 
         assert!(matches!(changes.index_changes[&1][..], [IndexChange::Update { .. }]));
         assert_eq!(changes.staged.batch.len(), staged_keys + 1);
@@ -215,7 +218,7 @@ fn a_request_id_cannot_be_reused_for_a_different_request() {
     let others = [
         upsert("r", &["b"], 1.0),
         upsert("r", &["a"], -1.0),
-        encode("r", 1, delete),
+        encode("r", UID, delete),
     ];
     for (other, index) in others.iter().zip(2..) {
         assert_eq!(
@@ -264,7 +267,7 @@ fn a_dropped_collection_rejects_all_later_writes() {
     run(&mut changes, 1, &upsert("", &["a"], 1.0));
     let command = Some(Command::Drop(DropRecords {}));
     let drop = ImageCommand {
-        collection_uid: 1,
+        collection_uid: UID.0,
         command,
         ..ImageCommand::default()
     }
@@ -314,8 +317,8 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         index_changes,
     };
     assert!(matches!(data.publish(next), Err(StateError::Damaged(_))));
-    assert_eq!(data.collections.indexes(1).unwrap().stats().indexed, 2);
-    assert_eq!(data.collections.get(1).unwrap().image_count, 0);
+    assert_eq!(data.collections.indexes(UID).unwrap().stats().indexed, 2);
+    assert_eq!(data.collections.get(UID).unwrap().image_count, 0);
     assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }
 
@@ -329,7 +332,7 @@ fn malformed_commands_are_rejected() {
     );
     assert_eq!(run(&mut changes, 2, &Bytes::new()).rejection(), ImageRejection::Invalid);
     run(&mut changes, 3, &upsert("", &["a"], 1.0));
-    let upsert_one_dimension = |schema| encode("", 1, upsert_in(schema, vec![embedded("a", &[1.0])]));
+    let upsert_one_dimension = |schema| encode("", UID, upsert_in(schema, vec![embedded("a", &[1.0])]));
     assert_eq!(
         run(&mut changes, 4, &upsert_one_dimension(one_vector(1))).rejection(),
         ImageRejection::WrongDimension

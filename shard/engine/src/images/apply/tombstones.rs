@@ -2,6 +2,7 @@
 //! and what remains of [absent images](crate::images::store::absent).
 
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_proto_internal::v1::{AbsentImage, DeleteRecords, ExpireTombstones, ImageOutcome, Tombstone, UpsertRecord};
 use omma_raft::LogIndex;
 
@@ -17,7 +18,7 @@ impl PendingChanges<'_> {
     /// Removes the tombstones, and forgets the absent images, that the leader has selected.
     pub(super) fn expire_tombstones(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         command: ExpireTombstones,
     ) -> Result<ImageOutcome, StateError> {

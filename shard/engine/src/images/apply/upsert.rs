@@ -18,6 +18,7 @@ use omma_cluster::schema::inheritance::{dropped_fields, image_after_write};
 use omma_cluster::schema::update::apply_update;
 use omma_cluster::schema::{stored, values, warnings};
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::{FieldId, GroupId};
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 use omma_proto_internal::v1::{
@@ -41,7 +42,7 @@ impl PendingChanges<'_> {
     /// failed client precondition, such as an etag, skips only the affected image.
     pub(super) fn upsert(
         &mut self,
-        uid: u64,
+        uid: CollectionUid,
         log_index: LogIndex,
         upsert: UpsertRecords,
     ) -> Result<ImageOutcome, StateError> {

@@ -12,6 +12,7 @@ use std::collections::HashSet;
 use omma_cluster::schema::stored;
 use omma_cluster::schema::values::{self, Values};
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::HasUid;
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::{SlotState, StoredCollection, StoredRecord, StoredValue, SubscriptionKey};
 use omma_raft::format::with_checksum;
@@ -145,7 +146,7 @@ impl<'a> CollectionWriter<'_, 'a> {
         if let Some(current_move) = &self.slots.current_move
             && self.slots.state(slot_of(id)) == SlotState::Leaving
         {
-            let key = keys::move_log_entry(current_move.move_id, self.collection.uid, version);
+            let key = keys::move_log_entry(current_move.move_id, self.collection.uid(), version);
             self.staged.batch.insert(key, with_checksum(id.as_bytes()));
         }
     }

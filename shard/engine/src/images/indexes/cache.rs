@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use omma_cluster::embeddings::Embeddings;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -33,8 +34,8 @@ pub(crate) struct CachedRecord {
     pub(in crate::images) embeddings: Embeddings,
 }
 
-/// The ID of the [`CacheNamespace`], the collection UID, the field ID and the version of the value.
-type CacheKey = (u64, u64, FieldId, Version);
+/// The ID of the [`CacheNamespace`], followed by a [`ValueKey`].
+type CacheKey = (u64, CollectionUid, FieldId, Version);
 
 #[derive(Debug, Clone)]
 struct ByteWeighter;
@@ -69,8 +70,8 @@ impl RecordCache {
     }
 }
 
-/// Identifies a value by collection UID, field ID and version.
-pub(in crate::images) type ValueKey = (u64, FieldId, Version);
+/// Identifies a value within one table.
+pub(in crate::images) type ValueKey = (CollectionUid, FieldId, Version);
 
 /// The entries of one table in a [`RecordCache`].
 #[derive(Clone)]
@@ -97,6 +98,8 @@ impl CacheNamespace {
 mod tests {
     use super::*;
 
+    const UID: CollectionUid = CollectionUid(1);
+
     fn record() -> Arc<CachedRecord> {
         Arc::new(CachedRecord {
             id: "a".into(),
@@ -109,14 +112,14 @@ mod tests {
         let cache = RecordCache::new(1 << 20);
         let ours = cache.new_namespace();
         let theirs = cache.new_namespace();
-        ours.insert((1, 1, 1), record());
-        assert!(ours.get((1, 1, 1)).is_some() && theirs.get((1, 1, 1)).is_none());
-        ours.remove((1, 1, 1));
-        assert!(ours.get((1, 1, 1)).is_none());
+        ours.insert((UID, 1, 1), record());
+        assert!(ours.get((UID, 1, 1)).is_some() && theirs.get((UID, 1, 1)).is_none());
+        ours.remove((UID, 1, 1));
+        assert!(ours.get((UID, 1, 1)).is_none());
 
         for version in 0..10_000 {
             let namespace = if version % 2 == 0 { &ours } else { &theirs };
-            namespace.insert((1, 1, version), record());
+            namespace.insert((UID, 1, version), record());
         }
         assert!((1 << 19..=1 << 20).contains(&cache.0.weight()), "{}", cache.0.weight());
     }

@@ -12,6 +12,7 @@
 
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::values;
+use omma_cluster::uid::CollectionUid;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_index::attributes::AttributeIndex;
@@ -192,7 +193,7 @@ impl DeferredBatch {
     /// Fields and attributes normally have different names, but a write that raced with the creation of a field may
     /// have set an attribute with the field's name. Dropping the field removes that name from the whole index, so the
     /// attribute has to be indexed again.
-    fn client_attributes_to_reindex(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
+    fn client_attributes_to_reindex(&self, uid: CollectionUid) -> Result<Vec<IndexChange>, StateError> {
         let mut updates = Vec::new();
         for change in &self.changes {
             let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else {

@@ -12,6 +12,7 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_index::SealedSegment;
 use omma_proto_internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
@@ -30,7 +31,7 @@ const TEMP_MANIFEST_FILE: &str = "manifest.new";
 /// The subdirectory that holds the attribute index, and the vector indexes without their sealed segments.
 const DATA_DIR: &str = "files";
 /// The radix in which a collection UID is written in a directory name.
-pub(in crate::images) const UID_RADIX: u32 = 16;
+const UID_RADIX: u32 = 16;
 
 /// What a checkpoint covers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -51,7 +52,7 @@ impl CheckpointExtent {
     }
 }
 
-pub(super) fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
+pub(super) fn path(folder: &Path, uid: CollectionUid, number: u64) -> PathBuf {
     folder.join(format!("{uid:016x}.{number}"))
 }
 
@@ -76,9 +77,15 @@ pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<V
     Ok(found)
 }
 
+/// Like [`numbered_folders`], for the checkpoints or segments of collections.
+pub(in crate::images) fn collection_folders(folder: &Path) -> Result<Vec<(CollectionUid, u64)>, StateError> {
+    let folders = numbered_folders(folder, UID_RADIX)?.into_iter();
+    Ok(folders.map(|(uid, number)| (CollectionUid(uid), number)).collect())
+}
+
 /// The sequence numbers of a collection's checkpoints on disk, in ascending order.
-fn sequence_numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
-    Ok(numbered_folders(folder, UID_RADIX)?
+fn sequence_numbers(folder: &Path, uid: CollectionUid) -> Result<Vec<u64>, StateError> {
+    Ok(collection_folders(folder)?
         .into_iter()
         .filter(|(checkpoint_uid, _)| *checkpoint_uid == uid)
         .map(|(_, number)| number)
@@ -104,7 +111,7 @@ pub(in crate::images) fn write(
     write_root: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<CheckpointExtent>,
     write_attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<CheckpointExtent, StateError> {
-    let uid = collection.uid;
+    let uid = collection.uid();
     let old_segments = stored_segments(folder, uid)?;
     old_segments.remove_unlisted()?;
     let number = sequence_numbers(folder, uid)?.last().map_or(1, |last| last + 1);
@@ -201,7 +208,7 @@ pub(in crate::images) struct Checkpoint {
 ///
 /// # Errors
 /// Returns [`StateError::Damaged`] if the checkpoint is corrupt. Fails if its directory cannot be read.
-pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateError> {
+pub(in crate::images) fn read(folder: &Path, uid: CollectionUid) -> Result<Option<Checkpoint>, StateError> {
     let Some((path, manifest)) = read_newest_manifest(folder, uid)? else {
         return Ok(None);
     };
@@ -224,7 +231,7 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
 }
 
 /// The sealed segments of a collection's newest complete checkpoint. A corrupt checkpoint has none.
-pub(super) fn stored_segments(folder: &Path, uid: u64) -> Result<StoredSegments, StateError> {
+pub(super) fn stored_segments(folder: &Path, uid: CollectionUid) -> Result<StoredSegments, StateError> {
     let entries = match read_newest_manifest(folder, uid) {
         Ok(Some((_, manifest))) => manifest.segments,
         // An I/O error may be transient. Reporting no segments would make the caller delete valid ones.
@@ -235,7 +242,10 @@ pub(super) fn stored_segments(folder: &Path, uid: u64) -> Result<StoredSegments,
 }
 
 /// Returns the directory and the manifest of a collection's newest complete checkpoint, if there is one.
-fn read_newest_manifest(folder: &Path, uid: u64) -> Result<Option<(PathBuf, CheckpointManifest)>, StateError> {
+fn read_newest_manifest(
+    folder: &Path,
+    uid: CollectionUid,
+) -> Result<Option<(PathBuf, CheckpointManifest)>, StateError> {
     for number in sequence_numbers(folder, uid)?.into_iter().rev() {
         let path = path(folder, uid, number);
         let encoded = match fs::read(path.join(MANIFEST_FILE)) {
@@ -256,7 +266,7 @@ fn read_newest_manifest(folder: &Path, uid: u64) -> Result<Option<(PathBuf, Chec
 pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
     // Visit each collection's checkpoints from newest to oldest, and keep only the first that has a manifest.
     let mut kept_uid = None;
-    for (uid, number) in numbered_folders(folder, UID_RADIX)?.into_iter().rev() {
+    for (uid, number) in collection_folders(folder)?.into_iter().rev() {
         let path = path(folder, uid, number);
         if kept_uid != Some(uid) && path.join(MANIFEST_FILE).try_exists().map_err(with_path(&path))? {
             kept_uid = Some(uid);
@@ -265,7 +275,7 @@ pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateErro
         }
     }
 
-    let mut segments = numbered_folders(&folder.join(SEGMENTS_DIR), UID_RADIX)?;
+    let mut segments = collection_folders(&folder.join(SEGMENTS_DIR))?;
     segments.dedup_by_key(|(uid, _)| *uid);
     for (uid, _) in segments {
         // An unreadable checkpoint must not prevent the start. It is reported when its collection is opened.
@@ -285,7 +295,7 @@ pub(in crate::images) fn remove_folder(path: &Path) -> Result<(), StateError> {
 }
 
 /// Durably removes all checkpoints of a collection. The newest goes last, so that a crash cannot expose an older one.
-pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateError> {
+pub(in crate::images) fn remove(folder: &Path, uid: CollectionUid) -> Result<(), StateError> {
     let numbers = sequence_numbers(folder, uid)?;
     for number in &numbers {
         remove_folder(&path(folder, uid, *number))?;
@@ -326,7 +336,7 @@ pub(in crate::images) mod tests {
     use super::*;
 
     /// Corrupts a collection's newest checkpoint.
-    pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
+    pub(in crate::images) fn corrupt(folder: &Path, uid: CollectionUid) {
         let newest = *sequence_numbers(folder, uid).unwrap().last().unwrap();
         corrupt_largest_file(&path(folder, uid, newest).join(DATA_DIR));
     }
@@ -343,6 +353,8 @@ pub(in crate::images) mod tests {
         bytes[middle] ^= 1;
         fs::write(&largest, bytes).unwrap();
     }
+
+    const UID: CollectionUid = CollectionUid(1);
 
     /// A fake vector index export of `len` bytes.
     fn export(len: usize, watermark: u64) -> (Vec<u8>, CheckpointExtent) {
@@ -373,14 +385,14 @@ pub(in crate::images) mod tests {
 
     fn collection() -> StoredCollection {
         StoredCollection {
-            uid: 1,
+            uid: UID.0,
             ..StoredCollection::default()
         }
     }
 
     /// The extent, vector index bytes and attribute bytes of the newest checkpoint.
     fn read_newest(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
-        Some(read_contents(read(folder, 1).unwrap()?))
+        Some(read_contents(read(folder, UID).unwrap()?))
     }
 
     fn read_contents(mut found: Checkpoint) -> (CheckpointExtent, Vec<u8>, Vec<u8>) {
@@ -412,9 +424,9 @@ pub(in crate::images) mod tests {
             }
         );
         assert_eq!(read_newest(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
-        assert_eq!(sequence_numbers(&folder, 1).unwrap(), [2]);
-        remove(&folder, 1).unwrap();
-        remove(&folder, 1).unwrap();
+        assert_eq!(sequence_numbers(&folder, UID).unwrap(), [2]);
+        remove(&folder, UID).unwrap();
+        remove(&folder, UID).unwrap();
         assert!(read_newest(&folder).is_none());
     }
 
@@ -424,11 +436,14 @@ pub(in crate::images) mod tests {
         let folder = dir.path().join("checkpoints");
         let a = export(200_000, 5);
         let first = write(&folder, &collection(), &a, &[]).unwrap();
-        checkpoint_store::write(&path(&folder, 1, 2).join(DATA_DIR), 1, |_, out| out.write_all(b"begun")).unwrap();
+        checkpoint_store::write(&path(&folder, UID, 2).join(DATA_DIR), 1, |_, out| {
+            out.write_all(b"begun")
+        })
+        .unwrap();
         assert_eq!(read_newest(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!(
-            (read_newest(&folder).unwrap().0, sequence_numbers(&folder, 1).unwrap()),
+            (read_newest(&folder).unwrap().0, sequence_numbers(&folder, UID).unwrap()),
             (second, vec![3])
         );
     }
@@ -446,7 +461,7 @@ pub(in crate::images) mod tests {
             &[],
         )
         .unwrap();
-        let second = path(&folder, 1, 2);
+        let second = path(&folder, UID, 2);
         let steps: [&dyn Fn(); 3] = [
             &|| fs::create_dir(&second).unwrap(),
             &|| drop(checkpoint_store::write(&second.join(DATA_DIR), 1, |_, out| out.write_all(b"begun")).unwrap()),
@@ -492,7 +507,7 @@ pub(in crate::images) mod tests {
                     }
                     fs::write(to, bytes).unwrap();
                 }
-                let result = read(&copy, 1).map(|found| found.map(read_contents));
+                let result = read(&copy, UID).map(|found| found.map(read_contents));
                 match result {
                     Ok(found) => assert_eq!(found.as_ref(), Some(&expected), "{} at {offset}", file.display()),
                     Err(StateError::Damaged(_)) => detected_count += 1,

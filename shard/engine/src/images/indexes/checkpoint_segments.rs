@@ -8,10 +8,11 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use omma_cluster::uid::CollectionUid;
 use omma_index::SealedSegment;
 use omma_proto_internal::v1::{CheckpointFiles, CheckpointSegment};
 
-use super::checkpoint::{self, UID_RADIX, numbered_folders, remove_folder, sync_folder};
+use super::checkpoint::{self, collection_folders, remove_folder, sync_folder};
 use super::checkpoint_store::{self, PartReader};
 use crate::error::StateError;
 
@@ -22,12 +23,12 @@ pub(super) const SEGMENTS_DIR: &str = "segments";
 pub(in crate::images) struct StoredSegments {
     /// The directory of the replica's checkpoints.
     folder: PathBuf,
-    uid: u64,
+    uid: CollectionUid,
     pub(super) entries: Vec<CheckpointSegment>,
 }
 
 impl StoredSegments {
-    pub(super) fn new(folder: &Path, uid: u64, entries: Vec<CheckpointSegment>) -> Self {
+    pub(super) fn new(folder: &Path, uid: CollectionUid, entries: Vec<CheckpointSegment>) -> Self {
         Self {
             folder: folder.to_owned(),
             uid,
@@ -89,7 +90,7 @@ impl StoredSegments {
 
     /// Deletes all other segments of the collection from the disk.
     pub(super) fn remove_unlisted(&self) -> Result<(), StateError> {
-        for (uid, id) in numbered_folders(&self.folder.join(SEGMENTS_DIR), UID_RADIX)? {
+        for (uid, id) in collection_folders(&self.folder.join(SEGMENTS_DIR))? {
             if uid == self.uid && !self.contains(id) {
                 remove_folder(&self.path(id))?;
             }
@@ -132,7 +133,7 @@ mod tests {
 
     fn write_checkpoint(folder: &Path, index: &LiveIndex) {
         let collection = StoredCollection {
-            uid: UID,
+            uid: UID.0,
             ..StoredCollection::default()
         };
         let export = index.export();
@@ -200,7 +201,7 @@ mod tests {
             checkpoint_store::write(&path, 1, |_, out| out.write_all(b"begun")).unwrap();
         };
         write_partial_segment(UID);
-        write_partial_segment(UID + 1);
+        write_partial_segment(UID.next());
         checkpoint::remove_leftovers(folder).unwrap();
         assert_eq!(segment_folders(folder).len(), 1);
         assert_eq!(restore(folder), Ok(saved_digest));

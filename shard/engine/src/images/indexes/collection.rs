@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_index::attributes::{AttributeIndex, InsertionPosition};
 use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
@@ -24,7 +25,7 @@ const MEASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(50);
 /// The attribute index and the vector indexes of one collection.
 #[derive(Default)]
 pub struct Indexes {
-    pub(in crate::images) uid: u64,
+    pub(in crate::images) uid: CollectionUid,
     /// The tenant that owns the collection, used to share indexing time fairly; 0 until it is known.
     pub(in crate::images) tenant: AtomicU64,
     /// The vector index of each field. An index is created when its field gets its first embedding.
@@ -48,7 +49,7 @@ pub struct Indexes {
 
 impl Indexes {
     /// Creates the indexes of an empty collection.
-    pub(in crate::images) fn new(uid: u64) -> Self {
+    pub(in crate::images) fn new(uid: CollectionUid) -> Self {
         Self { uid, ..Self::default() }
     }
 
@@ -60,7 +61,7 @@ impl Indexes {
         config: &IndexingConfig,
         checkpoint: Checkpoint,
     ) -> Result<Self, IndexError> {
-        let uid = stored_collection.uid;
+        let uid = stored_collection.uid();
         let Checkpoint {
             extent: checkpoint_extent,
             graphs,
@@ -70,7 +71,7 @@ impl Indexes {
         } = checkpoint;
         let read_attributes = || {
             AttributeIndex::restore(&mut attributes).unwrap_or_else(|error| {
-                tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
+                tracing::warn!(collection_uid = uid.0, %error, "building the attribute index again from records");
                 AttributeIndex::default()
             })
         };

@@ -8,12 +8,13 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::QuerySample;
 use parking_lot::Mutex;
 
 /// The requested samples, by collection UID and field. A sample is `None` until it is loaded.
-type SamplesByField = HashMap<(u64, FieldId), Option<Arc<QuerySample>>>;
+type SamplesByField = HashMap<(CollectionUid, FieldId), Option<Arc<QuerySample>>>;
 
 /// The query samples of all groups on a node. Clones share the same state.
 #[derive(Clone, Default)]
@@ -22,22 +23,22 @@ pub struct QuerySamples(Arc<Mutex<SamplesByField>>);
 impl QuerySamples {
     /// Returns the sample of a field, or `None` if the field has none or it is not loaded yet. Asks the node to load
     /// the sample in the background, and does not wait for it.
-    pub fn get(&self, uid: u64, field: FieldId) -> Option<Arc<QuerySample>> {
+    pub fn get(&self, uid: CollectionUid, field: FieldId) -> Option<Arc<QuerySample>> {
         self.0.lock().entry((uid, field)).or_default().clone()
     }
 
     /// Returns the collection UID and the ID of each field whose sample has been requested, whether loaded or not.
-    pub fn requested_fields(&self) -> Vec<(u64, FieldId)> {
+    pub fn requested_fields(&self) -> Vec<(CollectionUid, FieldId)> {
         self.0.lock().keys().copied().collect()
     }
 
     /// Replaces the sample of a field.
-    pub fn set(&self, uid: u64, field: FieldId, sample: Option<Arc<QuerySample>>) {
+    pub fn set(&self, uid: CollectionUid, field: FieldId, sample: Option<Arc<QuerySample>>) {
         self.0.lock().insert((uid, field), sample);
     }
 
     /// Removes the sample of a field, and the request for it.
-    pub fn remove(&self, uid: u64, field: FieldId) {
+    pub fn remove(&self, uid: CollectionUid, field: FieldId) {
         self.0.lock().remove(&(uid, field));
     }
 }

@@ -14,6 +14,7 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
 use omma_cluster::embeddings::Embeddings;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, LiveIndex};
@@ -151,7 +152,7 @@ impl VectorIndex {
     pub(in crate::images) fn read_vectors(
         &self,
         table: &TableView,
-        uid: u64,
+        uid: CollectionUid,
         field: FieldId,
         version: Version,
     ) -> Result<Vec<Vec<f32>>, StateError> {

@@ -9,6 +9,7 @@ use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_index::{MaintenanceContext, attributes};
 use omma_raft::LogIndex;
@@ -33,7 +34,7 @@ const MAX_INDEXING_PAUSE: Duration = Duration::from_secs(4);
 /// Calls `work` with the context that sealing, merging and calibrating the index of `field` need.
 pub(super) fn with_context<T>(
     data: &ReplicaData,
-    uid: u64,
+    uid: CollectionUid,
     field: FieldId,
     vector_index: &VectorIndex,
     work: impl FnOnce(&MaintenanceContext<StateError>) -> T,
@@ -47,7 +48,7 @@ pub(super) fn with_context<T>(
     let read_vectors = |version| match vector_index.read_vectors(&data.table, uid, field, version) {
         // One damaged value must not stop all indexing. The index then uses its own approximate copy of the vectors.
         Err(error @ StateError::Damaged(_)) => {
-            tracing::error!(collection_uid = uid, field, %error, "cannot read a vector for indexing");
+            tracing::error!(collection_uid = uid.0, field, %error, "cannot read a vector for indexing");
             Ok(Vec::new())
         }
         result => result,
@@ -66,7 +67,7 @@ pub(super) fn index_pending(data: &ReplicaData, collection: &Indexes) -> Result<
     let vectors = collection.vectors.read().clone();
     let mut has_backlog = false;
     for (field, vector_index) in &vectors {
-        has_backlog |= with_context(data, collection.uid, *field, vector_index, |context| {
+        has_backlog |= with_context(data, collection.uid(), *field, vector_index, |context| {
             vector_index.index.index_pending(context, BATCH_SIZE)
         })?;
     }
@@ -124,7 +125,7 @@ fn index_next_batches(data: &ReplicaData, should_continue: &dyn Fn() -> bool) {
         collection.try_apply_deferred_index_updates(data.applied_index())?;
         let vectors = collection.vectors.read().clone();
         for (field, vector_index) in &vectors {
-            let _ = with_context(data, collection.uid, *field, vector_index, |context| {
+            let _ = with_context(data, collection.uid(), *field, vector_index, |context| {
                 merge_small_segments(data, vector_index, context, should_continue)
             });
         }
@@ -178,7 +179,7 @@ pub(super) fn discount_checkpoint(data: &ReplicaData, collection: &Indexes, coun
 /// Removes the checkpoint of a collection, and the table entries that only a restart from it needs.
 pub(super) fn remove_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     // Delete the change lists last: a restart needs them for as long as the old checkpoint exists.
-    checkpoint::remove(&data.checkpoint_dir, collection.uid)?;
+    checkpoint::remove(&data.checkpoint_dir, collection.uid())?;
     *collection.checkpoint_extent.lock() = checkpoint::CheckpointExtent::default();
     ObsoleteEntries::find(data, collection)?.delete(data, collection)
 }
@@ -189,7 +190,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     // Collect the obsolete entries before the indexes are exported. The entries of changes that happen during the
     // export then stay in the table, and a restart replays them.
     let obsolete = ObsoleteEntries::find(data, collection)?;
-    let Some(stored_collection) = data.collections.get(collection.uid) else {
+    let Some(stored_collection) = data.collections.get(collection.uid()) else {
         return Ok(());
     };
 
@@ -280,7 +281,7 @@ impl ObsoleteEntries {
         let change_count = collection.changes_since_checkpoint.load(Ordering::Relaxed);
         drop(apply_lock);
 
-        let uid = collection.uid;
+        let uid = collection.uid();
         let vectors = collection.vectors.read().clone();
         let change_lists =
             table.range(keys::changed_documents(uid, LogIndex::ZERO)..=keys::changed_documents(uid, LogIndex::MAX));

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::GroupId;
 use omma_index::{LiveIndex, MaintenanceContext, attributes};
 use omma_raft::LogIndex;
@@ -180,7 +181,7 @@ impl MaintenanceState {
         &self,
         replica: &Replica,
         data: &Arc<ReplicaData>,
-        uid: u64,
+        uid: CollectionUid,
         vector_index: &Arc<VectorIndex>,
     ) -> bool {
         let has_vector = |indexes: Arc<Indexes>| {
@@ -309,7 +310,7 @@ fn optimize_index(
     context: &MaintenanceContext<StateError>,
     state: &mut MaintenanceState,
 ) -> Result<bool, StateError> {
-    let uid = collection.uid;
+    let uid = collection.uid();
     let index = &vector_index.index;
     let memory = &data.config.memory;
 
@@ -338,7 +339,7 @@ fn optimize_index(
         && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
         && !state.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
     {
-        tracing::debug!(collection_uid = uid, "rebuilding segments of a vector index");
+        tracing::debug!(collection_uid = uid.0, "rebuilding segments of a vector index");
         let removed_count = index.stats().removed;
         let should_continue = || state.should_continue(replica, data, uid, vector_index);
         if !index.rebuild(context, indexing::interleave_indexing(data, should_continue))? {
@@ -414,10 +415,10 @@ fn optimize_and_checkpoint(
     let mut has_more_work = has_backlog;
     for (field, vector_index) in &vectors {
         // One merge often makes the next one due.
-        has_more_work |= indexing::with_context(data, collection.uid, *field, vector_index, |context| {
+        has_more_work |= indexing::with_context(data, collection.uid(), *field, vector_index, |context| {
             optimize_index(replica, data, collection, vector_index, context, state)
         })?;
-        if !state.should_continue(replica, data, collection.uid, vector_index) {
+        if !state.should_continue(replica, data, collection.uid(), vector_index) {
             return Ok(has_more_work);
         }
     }

@@ -6,6 +6,7 @@ use omma_cluster::schema::stored;
 use omma_cluster::schema::update::apply_update;
 use omma_cluster::schema::values::{self, Values};
 use omma_cluster::slot::{SlotSet, slot_of};
+use omma_cluster::uid::HasUid;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::ids::FieldId;
 use omma_index::attributes::matches;
@@ -81,7 +82,7 @@ impl ReadSnapshot {
     /// # Errors
     /// Fails if the stored data cannot be read.
     pub fn find_long_missing_images(&self, cutoff_micros: i64) -> Result<ExpireTombstones, StateError> {
-        let uid = self.collection().uid;
+        let uid = self.collection().uid();
         let range = keys::missing_since(uid, 0, 0)..keys::missing_since(uid, cutoff_micros, 0);
 
         let mut command = ExpireTombstones::default();
@@ -114,7 +115,7 @@ impl ReadSnapshot {
 
         let mut matching = Vec::new();
         let mut bytes = 0;
-        let tombstones = scan_absent_images(&self.view.table, self.collection().uid, first_key);
+        let tombstones = scan_absent_images(&self.view.table, self.collection().uid(), first_key);
         for (examined_count, tombstone) in tombstones.enumerate() {
             let tombstone = tombstone?;
             if examined_count == MAX_BATCH_IMAGES || bytes >= MAX_BATCH_BYTES {

@@ -9,6 +9,7 @@
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::stored;
 use omma_cluster::slot::{SlotSet, slot_of};
+use omma_cluster::uid::CollectionUid;
 use omma_common::attribute_keys::CountKey;
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, FacetValue};
@@ -57,7 +58,7 @@ impl ImageState {
     /// Fails if the collection is dropped, the group does not serve all of `slots`, or the table cannot be read.
     pub fn count(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         filter: Option<&Filter>,
         attributes: &[String],
         slots: Option<&SlotSet>,
@@ -75,7 +76,11 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails like [`Self::count`].
-    pub fn count_values(&self, uid: u64, options: &CountOptions<'_>) -> Result<CountGroupResponse, StateError> {
+    pub fn count_values(
+        &self,
+        uid: CollectionUid,
+        options: &CountOptions<'_>,
+    ) -> Result<CountGroupResponse, StateError> {
         let (snapshot, (image_count, facets)) = self.snapshot_and_select(uid, options.slots, |evaluator| {
             let index = evaluator.index;
             let selection = evaluator.select(options.filter.unwrap_or(&Filter::default()), None);
@@ -130,7 +135,7 @@ impl ImageState {
     /// Fails if the collection is dropped, or the table cannot be read.
     pub fn prepare_delete_by_filter(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         filter: &Filter,
         cursor: DocId,
         is_spared: &dyn Fn(&StoredSchema, &Document) -> bool,
@@ -170,7 +175,7 @@ impl ImageState {
     /// Fails unless all of `slots` are writable, or if the stored data cannot be read.
     pub fn next_matching_images(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         filter: &Filter,
         slots: &SlotSet,
         cursor: DocId,
@@ -193,7 +198,7 @@ impl ImageState {
 
     /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the
     /// table.
-    pub fn mean_attribute_and_image_bytes(&self, uid: u64) -> (usize, usize) {
+    pub fn mean_attribute_and_image_bytes(&self, uid: CollectionUid) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
         let Some(collection) = self.collection(uid) else {
             return (0, 0);
@@ -206,13 +211,13 @@ impl ImageState {
 
     /// The highest cost of adding a single value to the attribute index, as estimated by `indexing_cost`, among all
     /// values that the collection has ever had in this group. Does not read the table.
-    pub fn max_indexing_cost(&self, uid: u64) -> usize {
+    pub fn max_indexing_cost(&self, uid: CollectionUid) -> usize {
         self.collection(uid)
             .map_or(0, |collection| collection.max_indexing_cost as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
-    pub fn has_expired_images(&self, uid: u64, expiry: &Expiry) -> bool {
+    pub fn has_expired_images(&self, uid: CollectionUid, expiry: &Expiry) -> bool {
         self.check_index(uid, |index| {
             index.has_timestamp_at_or_before(&expiry.attribute, &expiry.cutoff)
         })
@@ -222,7 +227,7 @@ impl ImageState {
     ///
     /// Returns `true` if the index cannot be brought up to date, so that the caller goes on to a read that reports the
     /// error.
-    fn check_index(&self, uid: u64, predicate: impl FnOnce(&AttributeIndex) -> bool) -> bool {
+    fn check_index(&self, uid: CollectionUid, predicate: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
         let indexes = data.collections.indexes(uid);
         indexes.is_some_and(|indexes| {

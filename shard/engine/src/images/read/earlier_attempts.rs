@@ -6,6 +6,7 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{GroupRequestHeader, ImageOutcome, UpsertRecord, UpsertRecords};
 use omma_raft::LogIndex;
@@ -34,7 +35,12 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the stored data cannot be read.
-    pub fn has_seen_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
+    pub fn has_seen_request(
+        &self,
+        request_scope: u64,
+        uid: CollectionUid,
+        request_id: &str,
+    ) -> Result<bool, StateError> {
         let key = keys::request(outcomes::scope(request_scope, uid), request_id);
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
@@ -46,16 +52,16 @@ impl ImageState {
     pub fn find_earlier_collections(
         &self,
         request_scope: u64,
-        uid: u64,
+        uid: CollectionUid,
         request_id: &str,
-    ) -> Result<Vec<u64>, StateError> {
+    ) -> Result<Vec<CollectionUid>, StateError> {
         let data = self.data();
         let scope = outcomes::scope(request_scope, uid);
         let table = data.table.snapshot_view();
         let last_expired_log_index = data.last_expired_log_index();
         let earlier_outcomes = outcomes::find_by_request(&table, last_expired_log_index, scope, request_id)?;
 
-        let earlier_uids = earlier_outcomes.into_iter().map(|outcome| outcome.collection_uid);
+        let earlier_uids = earlier_outcomes.into_iter().map(|outcome| outcome.uid());
         Ok(earlier_uids.filter(|earlier_uid| *earlier_uid != uid).collect())
     }
 
@@ -71,7 +77,7 @@ impl ImageState {
         records: &[UpsertRecord],
     ) -> Result<EarlierAttempts, StateError> {
         let data = self.data();
-        let scope = outcomes::scope(header.request_scope, header.collection_uid);
+        let scope = outcomes::scope(header.request_scope, header.uid());
 
         // Outcomes up to `last_expired_log_index` have expired, and may be deleted at any time. Reading that index
         // after taking the table snapshot guarantees that the snapshot has every outcome above it.
@@ -82,8 +88,7 @@ impl ImageState {
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| data.collections.get(uid).is_some_and(|collection| collection.dropped);
-        earlier_outcomes
-            .retain(|outcome| LogIndex(outcome.log_index) <= applied_index && !is_dropped(outcome.collection_uid));
+        earlier_outcomes.retain(|outcome| LogIndex(outcome.log_index) <= applied_index && !is_dropped(outcome.uid()));
         let Some(index) = earlier_outcomes.iter().map(|outcome| LogIndex(outcome.log_index)).max() else {
             return Ok(EarlierAttempts::default());
         };

@@ -6,6 +6,7 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{
     DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
@@ -23,7 +24,7 @@ use crate::images::store::keys;
 /// If a log has no stored head, `visit` receives a default head, which says that no event has been removed.
 fn for_each_log(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     mut first_position: EventPosition,
     last_position: EventPosition,
     mut visit: impl FnMut(StoredEvent) -> Result<bool, StateError>,
@@ -56,7 +57,7 @@ fn for_each_log(
 /// The events in the log of `head` whose keys are greater than `after`.
 fn events_after(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     head: &StoredEvent,
     after: u64,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + use<> {
@@ -75,7 +76,7 @@ impl ImageState {
     /// Fails if the table cannot be read.
     pub fn read_events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let data = self.data();
-        let uid = after.collection_uid;
+        let uid = after.uid();
         let subscription_id = after.subscription_id;
         // `last_key` is the highest key that an applied write can have, so all future events will have greater keys.
         // Read the applied index before taking the view, so that the view has every event up to `last_key`.
@@ -124,7 +125,7 @@ impl ImageState {
     /// Fails if the table cannot be read.
     pub fn find_events_to_remove(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         retention_start: impl Fn(u64) -> Option<i64>,
     ) -> Result<DeleteEvents, StateError> {
         /// Leaves room in the command for one log head.
@@ -163,15 +164,18 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, ImportEvents)>, StateError> {
+    pub fn export_events(
+        &self,
+        after: (CollectionUid, EventPosition),
+    ) -> Result<Option<(CollectionUid, ImportEvents)>, StateError> {
         let (after_uid, after_position) = after;
         let data = self.data();
         let mut collections = self.data().collections.all_collections();
-        collections.retain(|collection| !collection.dropped && collection.uid >= after_uid);
-        collections.sort_by_key(|collection| collection.uid);
+        collections.retain(|collection| !collection.dropped && collection.uid() >= after_uid);
+        collections.sort_by_key(|collection| collection.uid());
 
         for collection in collections {
-            let first_position = if collection.uid == after_uid {
+            let first_position = if collection.uid() == after_uid {
                 EventPosition {
                     key: after_position.key.saturating_add(1),
                     ..after_position
@@ -181,7 +185,7 @@ impl ImageState {
             };
             let events = events_between(
                 &data.table.snapshot_view(),
-                collection.uid,
+                collection.uid(),
                 first_position,
                 MAX_EVENT_POSITION,
             )
@@ -192,7 +196,7 @@ impl ImageState {
                     schema: collection.schema,
                     events,
                 };
-                return Ok(Some((collection.uid, batch)));
+                return Ok(Some((collection.uid(), batch)));
             }
         }
         Ok(None)

@@ -8,6 +8,7 @@ use omma_cluster::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
 use omma_cluster::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
 use omma_cluster::schema::values::Values;
 use omma_cluster::slot::slot_of;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_proto::v1::Absence;
 use omma_proto_internal::v1::{GroupImage, Origin, StoredRecord, StoredSchema};
@@ -30,7 +31,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the image's slot, or the table cannot be read.
-    pub fn get(&self, uid: u64, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
+    pub fn get(&self, uid: CollectionUid, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
         self.collection_snapshot(uid)?.get(id, fields, None, None)
     }
 }

@@ -1,6 +1,7 @@
 //! Reports what a replica holds, for a recovery from quorum loss.
 
 use omma_cluster::slot::{SLOT_COUNT, slot_of};
+use omma_cluster::uid::HasUid;
 use omma_proto_internal::v1::GroupContent;
 
 use crate::error::StateError;
@@ -26,7 +27,7 @@ impl ImageState {
         let data = self.data();
         let mut counts = vec![0; SLOT_COUNT.into()];
         for collection in data.collections.live_collections() {
-            for entry in data.table.scan_prefix(&keys::id(collection.uid, "")) {
+            for entry in data.table.scan_prefix(&keys::id(collection.uid(), "")) {
                 let (key, value) = entry?;
                 let (id, _) = keys::decode_id_entry(&key, &value)?;
                 counts[usize::from(slot_of(&id))] += 1;

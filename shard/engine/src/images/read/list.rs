@@ -1,11 +1,12 @@
 //! Lists images with pagination, ordered by ID, by creation time, by an attribute, or shuffled.
 //!
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image. The *table* is
-//! the sorted key-value store that holds the documents, and `uid` is the unique ID of their collection.
+//! the sorted key-value store that holds the documents.
 
 use std::ops::Bound;
 
 use omma_cluster::slot::SlotSet;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
@@ -53,7 +54,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the requested slots, or the table cannot be read.
-    pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
+    pub fn list(&self, uid: CollectionUid, options: &ListOptions<'_>) -> Result<Page, StateError> {
         let (snapshot, documents) = self.find_page_documents(uid, options)?;
         load_page(&snapshot, documents, options)
     }
@@ -61,7 +62,7 @@ impl ImageState {
     /// Finds the sort keys and documents of the next page, plus one extra document if more follow.
     pub(super) fn find_page_documents(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         options: &ListOptions<'_>,
     ) -> Result<(ReadSnapshot, Vec<(SortKey, DocId)>), StateError> {
         // The table is already sorted by image ID, so try a table scan first for that order. If too few images match,
@@ -99,7 +100,7 @@ impl ImageState {
     /// Takes a snapshot, and calls `find_page` with the attribute index and the page that `options` asks for.
     fn page_from_index<T>(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         options: &ListOptions<'_>,
         find_page: impl FnOnce(&AttributeIndex, PageOptions<'_>) -> T,
     ) -> Result<(ReadSnapshot, T), StateError> {
@@ -154,7 +155,7 @@ fn scan_in_id_order(
     selection: Option<&Selection>,
     options: &ListOptions<'_>,
 ) -> Result<Option<Vec<(SortKey, DocId)>>, StateError> {
-    let uid = snapshot.collection().uid;
+    let uid = snapshot.collection().uid();
     let prefix = keys::id(uid, options.id_prefix);
     let after = keys::id(uid, options.after);
     // On the first page the bound is inclusive, because an image's ID may equal the prefix.

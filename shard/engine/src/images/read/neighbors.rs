@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use omma_cluster::embeddings::Embeddings;
 use omma_cluster::plan::fusion::Score;
+use omma_cluster::uid::HasUid;
 use omma_common::ids::FieldId;
 use omma_common::topk::Ranked;
 use omma_index::attributes::Selection;
@@ -150,7 +151,7 @@ impl EmbeddingReader {
 
     /// Reads and caches a document's image ID and embeddings. Returns `None` if its value does not have this `version`.
     pub(super) fn read_record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
-        let cache_key = (self.collection.uid, self.field, version);
+        let cache_key = (self.collection.uid(), self.field, version);
         if let Some(cached) = self.cache.get(cache_key) {
             return Ok(Some(cached));
         }
@@ -168,7 +169,7 @@ impl EmbeddingReader {
     /// Scores one version of a document's embeddings. A cache miss does not fill the cache, because that would need a
     /// second lookup for the image ID.
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
-        match self.cache.get((self.collection.uid, self.field, version)) {
+        match self.cache.get((self.collection.uid(), self.field, version)) {
             Some(cached) => Ok(best_embedding_score(query, &cached.embeddings)),
             None => Ok(self
                 .read(doc, version)?

@@ -6,6 +6,7 @@
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups. The *table* is the
 //! keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
 use omma_index::attributes::Selection;
@@ -25,7 +26,7 @@ use crate::images::store::keys;
 #[derive(Debug, Clone)]
 pub struct RecallSample {
     /// The collection that was searched.
-    pub uid: u64,
+    pub uid: CollectionUid,
     /// The field that was searched.
     pub field: FieldId,
     /// The query vector, normalized to unit length.

@@ -7,6 +7,7 @@
 //! with an attribute.
 
 use bytes::Bytes;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::AllowList;
 use omma_proto::v1::Filter;
@@ -38,7 +39,7 @@ impl ImageState {
     /// Fails like [`ImageState::list`].
     pub fn list_skipped(
         &self,
-        collection_uid: u64,
+        collection_uid: CollectionUid,
         criteria: &SkipCriteria,
         cursor: DocId,
         options: &ListOptions<'_>,
@@ -87,7 +88,7 @@ impl ImageState {
     /// Fails if the collection has been dropped, or if the stored data cannot be read.
     pub fn scan_marked(
         &self,
-        collection_uid: u64,
+        collection_uid: CollectionUid,
         mark: &Filter,
         scan: &BackfillScan,
     ) -> Result<ScanResult, StateError> {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use omma_cluster::schema::values::Values;
 use omma_cluster::slot::{SlotSet, slot_of};
+use omma_cluster::uid::CollectionUid;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_index::SearchWork;
@@ -51,7 +52,7 @@ impl ImageState {
     /// Fails if the collection is dropped, the group does not serve all of `slots`, or the table cannot be read.
     pub fn snapshot_and_select<T>(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         slots: Option<&SlotSet>,
         select: impl FnOnce(FilterEvaluator) -> T,
     ) -> Result<(ReadSnapshot, T), StateError> {
@@ -97,7 +98,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection has been dropped.
-    pub fn collection_snapshot(&self, uid: u64) -> Result<ReadSnapshot, StateError> {
+    pub fn collection_snapshot(&self, uid: CollectionUid) -> Result<ReadSnapshot, StateError> {
         let data = self.data();
         Ok(ReadSnapshot {
             view: data.view(uid)?,

@@ -1,5 +1,6 @@
 //! Reads that concern external (client-assigned) versions, and the tombstones that remember them for deleted images.
 
+use omma_cluster::uid::HasUid;
 use omma_proto_internal::v1::ExpireTombstones;
 
 use super::snapshot::ReadSnapshot;
@@ -41,7 +42,7 @@ impl ReadSnapshot {
     /// Fails if the stored data cannot be read.
     pub fn find_expired_tombstones(&self, cutoff_micros: i64) -> Result<ExpireTombstones, StateError> {
         let first_key = 0;
-        let tombstones = scan_version_tombstones(&self.view.table, self.collection().uid, first_key);
+        let tombstones = scan_version_tombstones(&self.view.table, self.collection().uid(), first_key);
 
         let mut keys = Vec::new();
         for tombstone in tombstones.take(MAX_TOMBSTONES_PER_COMMAND) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::StoredCollection;
 use omma_raft::store::{MEMTABLE_BYTES, TableView};
@@ -99,29 +100,29 @@ impl Backups {
     }
 
     /// Returns the snapshot `id` of the collection `uid`, and resets its idle timeout.
-    pub(in crate::images) fn get(&self, id: u64, uid: u64) -> Result<Arc<BackupSnapshot>, StateError> {
+    pub(in crate::images) fn get(&self, id: u64, uid: CollectionUid) -> Result<Arc<BackupSnapshot>, StateError> {
         let mut snapshots = self.0.lock();
         let open = snapshots
             .get_mut(&id)
-            .filter(|open| open.snapshot.collection.uid == uid)
+            .filter(|open| open.snapshot.collection.uid() == uid)
             .ok_or(StateError::BackupExpired)?;
         open.last_used = Instant::now();
         Ok(open.snapshot.clone())
     }
 
     /// The disk space in bytes that dropping the snapshots of the collection `uid` would free.
-    pub(in crate::images) fn retained_disk_bytes(&self, uid: u64) -> u64 {
+    pub(in crate::images) fn retained_disk_bytes(&self, uid: CollectionUid) -> u64 {
         let snapshots = self.0.lock();
         snapshots
             .values()
-            .filter(|open| open.snapshot.collection.uid == uid)
+            .filter(|open| open.snapshot.collection.uid() == uid)
             .map(|open| open.snapshot.table.retained_disk_bytes())
             .sum()
     }
 
     /// Drops the snapshots of the collection `uid`.
-    pub(in crate::images) fn drop_for_collection(&self, uid: u64) {
-        self.0.lock().retain(|_, open| open.snapshot.collection.uid != uid);
+    pub(in crate::images) fn drop_for_collection(&self, uid: CollectionUid) {
+        self.0.lock().retain(|_, open| open.snapshot.collection.uid() != uid);
     }
 
     /// Makes all snapshots appear idle.

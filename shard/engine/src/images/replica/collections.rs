@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::StoredCollection;
 use parking_lot::RwLock;
 
@@ -22,12 +23,12 @@ struct Entry {
 
 #[derive(Default)]
 struct CollectionMap {
-    entries: BTreeMap<u64, Entry>,
+    entries: BTreeMap<CollectionUid, Entry>,
     /// UIDs of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection.
     /// Such a write can arrive at any time, for example from a coordinator that was paused.
-    dropped: BTreeSet<u64>,
+    dropped: BTreeSet<CollectionUid>,
     /// Dropped collections whose records may still be stored.
-    awaiting_cleanup: BTreeSet<u64>,
+    awaiting_cleanup: BTreeSet<CollectionUid>,
 }
 
 /// All collections that this group has ever seen.
@@ -36,7 +37,7 @@ pub(in crate::images) struct Collections(RwLock<CollectionMap>);
 
 impl Collections {
     /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
-    pub(in crate::images) fn get(&self, uid: u64) -> Option<Arc<StoredCollection>> {
+    pub(in crate::images) fn get(&self, uid: CollectionUid) -> Option<Arc<StoredCollection>> {
         let collections = self.0.read();
         let metadata = collections.entries.get(&uid).map(|entry| entry.metadata.clone());
         metadata.or_else(|| {
@@ -48,7 +49,7 @@ impl Collections {
     }
 
     /// The indexes of a collection, or `None` if it is unknown, dropped, or has no indexes yet.
-    pub(in crate::images) fn indexes(&self, uid: u64) -> Option<Arc<Indexes>> {
+    pub(in crate::images) fn indexes(&self, uid: CollectionUid) -> Option<Arc<Indexes>> {
         self.0.read().entries.get(&uid).and_then(|entry| entry.indexes.clone())
     }
 
@@ -85,17 +86,17 @@ impl Collections {
 
     /// The digest of all images, subscription events and job counts. `changed` holds collections as they will be after
     /// a batch that is still being applied, and takes precedence over their current state.
-    pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
+    pub(in crate::images) fn digest(&self, changed: &HashMap<CollectionUid, StoredCollection>) -> Digest {
         let collections = self.0.read();
         let unchanged = collections
             .entries
             .values()
             .map(|entry| &*entry.metadata)
-            .filter(|metadata| !changed.contains_key(&metadata.uid));
+            .filter(|metadata| !changed.contains_key(&metadata.uid()));
         let live = unchanged.chain(changed.values().filter(|metadata| !metadata.dropped));
         let collection_digest = |metadata: &StoredCollection| {
             let stored_digests = [&metadata.digest, &metadata.events_digest, &metadata.tombstones_digest];
-            let jobs_digest = metadata.jobs.iter().map(|jobs| digest::hash_jobs(metadata.uid, jobs));
+            let jobs_digest = metadata.jobs.iter().map(|jobs| digest::hash_jobs(metadata.uid(), jobs));
             let parts = stored_digests.into_iter().map(|part| digest::from_bytes(part));
             parts.chain(jobs_digest).sum::<Digest>()
         };
@@ -106,14 +107,14 @@ impl Collections {
     ///
     /// This does not change the counts or the digest. These are updated only after the records are stored, so that a
     /// failed write does not look like divergence.
-    pub(in crate::images) fn get_or_create_indexes(&self, uid: u64) -> Arc<Indexes> {
+    pub(in crate::images) fn get_or_create_indexes(&self, uid: CollectionUid) -> Arc<Indexes> {
         if let Some(indexes) = self.indexes(uid) {
             return indexes;
         }
 
         let mut collections = self.0.write();
         let metadata = Arc::new(StoredCollection {
-            uid,
+            uid: uid.0,
             ..StoredCollection::default()
         });
         let entry = collections.entries.entry(uid).or_insert(Entry {
@@ -126,7 +127,7 @@ impl Collections {
     /// Adds a live collection with its indexes.
     pub(in crate::images) fn insert(&self, metadata: StoredCollection, indexes: Arc<Indexes>) {
         self.0.write().entries.insert(
-            metadata.uid,
+            metadata.uid(),
             Entry {
                 metadata: metadata.into(),
                 indexes: Some(indexes),
@@ -135,12 +136,12 @@ impl Collections {
     }
 
     /// Dropped collections whose records may still be stored.
-    pub(in crate::images) fn awaiting_cleanup(&self) -> Vec<u64> {
+    pub(in crate::images) fn awaiting_cleanup(&self) -> Vec<CollectionUid> {
         self.0.read().awaiting_cleanup.iter().copied().collect()
     }
 
     /// Records that all data of a dropped collection has been removed from the key-value store.
-    pub(in crate::images) fn mark_cleaned_up(&self, uid: u64) {
+    pub(in crate::images) fn mark_cleaned_up(&self, uid: CollectionUid) {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
 
@@ -155,7 +156,7 @@ impl Collections {
         let mut dropped_vector_indexes = Vec::new();
 
         for metadata in changed {
-            let uid = metadata.uid;
+            let uid = metadata.uid();
             let indexes = collections.entries.remove(&uid).and_then(|entry| entry.indexes);
             if metadata.dropped {
                 collections.dropped.insert(uid);

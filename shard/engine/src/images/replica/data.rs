@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::GroupId;
 use omma_proto_internal::v1::{StoredCollection, StoredSlots};
 use omma_raft::LogIndex;
@@ -133,14 +134,15 @@ impl ReplicaData {
                 // Register the collection as dropped. `update` returns indexes to free, of which there are none yet.
                 drop(data.collections.update([stored_collection]));
             } else {
-                let checkpoint = preloaded.remove(&(generation, stored_collection.uid));
+                let checkpoint = preloaded.remove(&(generation, stored_collection.uid()));
                 let indexes = data.open_indexes(&stored_collection, checkpoint)?;
                 data.collections.insert(stored_collection, Arc::new(indexes));
             }
         }
         // These entries list the dropped collections whose records have all been removed.
         for entry in data.table.scan_prefix(keys::CLEARED_COLLECTIONS) {
-            data.collections.mark_cleaned_up(keys::trailing_u64(&entry?.0)?);
+            data.collections
+                .mark_cleaned_up(CollectionUid(keys::trailing_u64(&entry?.0)?));
         }
         Ok(data)
     }

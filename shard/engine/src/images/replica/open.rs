@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use omma_cluster::schema::stored::filterable_field_ids;
 use omma_cluster::schema::values;
+use omma_cluster::uid::HasUid;
 use omma_common::ids::FieldId;
 use omma_index::MaintenanceContext;
 use omma_index::attributes::AttributeIndex;
@@ -43,11 +44,11 @@ impl ReplicaData {
         collection: &StoredCollection,
         preloaded: Option<Indexes>,
     ) -> Result<Indexes, StateError> {
-        let uid = collection.uid;
+        let uid = collection.uid();
         let mut indexes = match self.load_checkpoint(collection, preloaded) {
             Ok(restored) => restored,
             Err(error) => {
-                tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: rebuilding from records");
+                tracing::warn!(collection_uid = uid.0, %error, "checkpoint unusable: rebuilding from records");
                 checkpoint::remove(&self.checkpoint_dir, uid)?;
                 Indexes::new(uid)
             }
@@ -91,9 +92,9 @@ impl ReplicaData {
             return Ok(indexes);
         }
 
-        match checkpoint::read(&self.checkpoint_dir, collection.uid)? {
+        match checkpoint::read(&self.checkpoint_dir, collection.uid())? {
             Some(checkpoint) => Ok(Indexes::restore(collection, &self.config, checkpoint)?),
-            None => Ok(Indexes::new(collection.uid)),
+            None => Ok(Indexes::new(collection.uid())),
         }
     }
 
@@ -110,7 +111,7 @@ impl ReplicaData {
         watermark: Version,
     ) -> Result<(), StateError> {
         let table = images.table;
-        let uid = images.collection.uid;
+        let uid = images.collection.uid();
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
             vector_index.remove(keys::trailing_u64(&entry?.0)?);
         }
@@ -171,7 +172,7 @@ impl ReplicaData {
 /// Brings an attribute index from a checkpoint up to date. Returns the number of updates and removals logged in the
 /// table.
 fn catch_up_attributes(images: &DocumentReader<TableView>, index: &mut AttributeIndex) -> Result<u64, StateError> {
-    let uid = images.collection.uid;
+    let uid = images.collection.uid();
     let schema = images.schema();
 
     // Apply the removals, and collect the updated documents that the index contains, which are those up to its last

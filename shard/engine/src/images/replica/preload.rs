@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::GroupId;
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -19,7 +20,7 @@ use crate::images::indexes::collection::Indexes;
 const GROUP_ID_RADIX: u32 = 10;
 
 /// Indexes loaded from checkpoints, by generation and collection UID.
-pub type PreloadedIndexes = HashMap<(u64, u64), Indexes>;
+pub type PreloadedIndexes = HashMap<(u64, CollectionUid), Indexes>;
 
 /// The background tasks that load checkpoints, by group.
 pub struct CheckpointPreloader(Mutex<HashMap<GroupId, JoinHandle<PreloadedIndexes>>>);
@@ -63,8 +64,8 @@ impl CheckpointPreloader {
 /// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
 /// opens.
 pub(in crate::images) fn load_checkpoints(folder: &Path, generation: u64, config: &IndexingConfig) -> PreloadedIndexes {
-    // The folders are named `<collection UID>.<sequence number>`, and `checkpoint::read` picks the sequence number.
-    let mut uids = numbered_folders(folder, checkpoint::UID_RADIX).unwrap_or_default();
+    // `checkpoint::read` picks the sequence number.
+    let mut uids = checkpoint::collection_folders(folder).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {
         let checkpoint = checkpoint::read(folder, uid).ok()??;

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::attributes::AttributeIndex;
 use omma_proto_internal::v1::StoredCollection;
@@ -57,9 +58,9 @@ pub(in crate::images) struct PreparedBatch {
     /// Approximate size in bytes of the data that the batch removes.
     pub(in crate::images) removed_bytes: u64,
     /// The collections that the batch changes, by UID.
-    pub(in crate::images) collections: HashMap<u64, StoredCollection>,
+    pub(in crate::images) collections: HashMap<CollectionUid, StoredCollection>,
     /// The index updates of the batch, in order, by collection UID.
-    pub(in crate::images) index_changes: BTreeMap<u64, Vec<IndexChange>>,
+    pub(in crate::images) index_changes: BTreeMap<CollectionUid, Vec<IndexChange>>,
 }
 
 impl ReplicaData {
@@ -78,11 +79,11 @@ impl ReplicaData {
     /// # Errors
     /// Returns [`StateError::CollectionDropped`] if the collection is dropped. A coordinator with stale cluster
     /// metadata may still request such a collection.
-    pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
+    pub(in crate::images) fn view(&self, uid: CollectionUid) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.get(uid).unwrap_or_else(|| {
             Arc::new(StoredCollection {
-                uid,
+                uid: uid.0,
                 ..Default::default()
             })
         });
@@ -110,7 +111,7 @@ impl ReplicaData {
     /// The attribute index is read-locked while `select` runs, which delays or defers updates to it.
     pub(in crate::images) fn view_and_select<T>(
         &self,
-        uid: u64,
+        uid: CollectionUid,
         select: impl FnOnce(&CollectionView, &AttributeIndex) -> T,
     ) -> Result<(CollectionView, T), StateError> {
         let indexes = match self.collections.indexes(uid) {

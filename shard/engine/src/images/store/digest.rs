@@ -9,6 +9,7 @@
 use std::num::Wrapping;
 
 use bytes::Bytes;
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::{StoredEvent, StoredJobs, StoredRecord, StoredValue, Tombstone};
 use prost::Message;
@@ -19,28 +20,33 @@ use super::keys::DocId;
 pub(in crate::images) type Digest = Wrapping<u128>;
 
 /// Hashes a record together with its key.
-pub(in crate::images) fn hash_record(collection_uid: u64, doc: DocId, record: &StoredRecord) -> Digest {
-    hash(&[collection_uid, doc], &record.encode_to_vec())
+pub(in crate::images) fn hash_record(collection_uid: CollectionUid, doc: DocId, record: &StoredRecord) -> Digest {
+    hash(&[collection_uid.0, doc], &record.encode_to_vec())
 }
 
 /// Hashes a field value together with its key and version.
-pub(in crate::images) fn hash_value(collection_uid: u64, field: FieldId, doc: DocId, value: &StoredValue) -> Digest {
-    hash(&[collection_uid, doc, field.into(), value.version], &value.bytes)
+pub(in crate::images) fn hash_value(
+    collection_uid: CollectionUid,
+    field: FieldId,
+    doc: DocId,
+    value: &StoredValue,
+) -> Digest {
+    hash(&[collection_uid.0, doc, field.into(), value.version], &value.bytes)
 }
 
 /// Hashes a subscription event, or the header entry of a subscription's event log.
-pub(in crate::images) fn hash_event(collection_uid: u64, event: &StoredEvent) -> Digest {
-    hash(&[collection_uid], &event.encode_to_vec())
+pub(in crate::images) fn hash_event(collection_uid: CollectionUid, event: &StoredEvent) -> Digest {
+    hash(&[collection_uid.0], &event.encode_to_vec())
 }
 
 /// Hashes the tombstone of a deleted image, which includes its key.
-pub(in crate::images) fn hash_tombstone(collection_uid: u64, tombstone: &Tombstone) -> Digest {
-    hash(&[collection_uid], &tombstone.encode_to_vec())
+pub(in crate::images) fn hash_tombstone(collection_uid: CollectionUid, tombstone: &Tombstone) -> Digest {
+    hash(&[collection_uid.0], &tombstone.encode_to_vec())
 }
 
 /// Hashes what a group knows about the jobs of a collection.
-pub(in crate::images) fn hash_jobs(collection_uid: u64, jobs: &StoredJobs) -> Digest {
-    hash(&[collection_uid], &jobs.encode_to_vec())
+pub(in crate::images) fn hash_jobs(collection_uid: CollectionUid, jobs: &StoredJobs) -> Digest {
+    hash(&[collection_uid.0], &jobs.encode_to_vec())
 }
 
 fn hash(key_parts: &[u64], bytes: &[u8]) -> Digest {
@@ -85,17 +91,17 @@ mod tests {
             ..Default::default()
         };
         let hashes = [
-            hash_value(1, 1, 1, &value(1, b"a")),
-            hash_value(2, 1, 1, &value(1, b"a")),
-            hash_value(1, 2, 1, &value(1, b"a")),
-            hash_value(1, 1, 2, &value(1, b"a")),
-            hash_value(1, 1, 1, &value(2, b"a")),
-            hash_value(1, 1, 1, &value(1, b"b")),
-            hash_record(1, 1, &record("a", 1)),
-            hash_record(2, 1, &record("a", 1)),
-            hash_record(1, 2, &record("a", 1)),
-            hash_record(1, 1, &record("b", 1)),
-            hash_record(1, 1, &record("a", 2)),
+            hash_value(CollectionUid(1), 1, 1, &value(1, b"a")),
+            hash_value(CollectionUid(2), 1, 1, &value(1, b"a")),
+            hash_value(CollectionUid(1), 2, 1, &value(1, b"a")),
+            hash_value(CollectionUid(1), 1, 2, &value(1, b"a")),
+            hash_value(CollectionUid(1), 1, 1, &value(2, b"a")),
+            hash_value(CollectionUid(1), 1, 1, &value(1, b"b")),
+            hash_record(CollectionUid(1), 1, &record("a", 1)),
+            hash_record(CollectionUid(2), 1, &record("a", 1)),
+            hash_record(CollectionUid(1), 2, &record("a", 1)),
+            hash_record(CollectionUid(1), 1, &record("b", 1)),
+            hash_record(CollectionUid(1), 1, &record("a", 2)),
         ];
         assert_eq!(HashSet::from(hashes).len(), hashes.len());
     }

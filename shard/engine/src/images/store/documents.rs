@@ -13,6 +13,7 @@ use omma_cluster::embeddings::Embeddings;
 use omma_cluster::schema::inheritance::ImageBeforeWrite;
 use omma_cluster::schema::stored;
 use omma_cluster::schema::values::{self, Values};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::{StoredCollection, StoredRecord, StoredSchema, StoredValue, UpsertMode, UpsertRecord};
@@ -121,7 +122,7 @@ pub fn count_images_with_field(collection: &StoredCollection, field: FieldId) ->
 /// Reads a document's value for `field`, if it has one.
 pub(in crate::images) fn read_field_value(
     table: &impl Lookup,
-    uid: u64,
+    uid: CollectionUid,
     field: FieldId,
     doc: DocId,
 ) -> Result<Option<StoredValue>, StateError> {
@@ -156,7 +157,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
             return Ok(None);
         }
         self.table
-            .look_up(&keys::id(self.collection.uid, id))?
+            .look_up(&keys::id(self.collection.uid(), id))?
             .map(|value| Ok(read_u64("id entry", &value)?))
             .transpose()
     }
@@ -164,7 +165,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
     /// Reads the record of a document, or returns `None` if the document does not exist.
     pub(in crate::images) fn record(&self, doc: DocId) -> Result<Option<StoredRecord>, StateError> {
         self.table
-            .look_up(&keys::record(self.collection.uid, doc))?
+            .look_up(&keys::record(self.collection.uid(), doc))?
             .map(|value| Ok(read_message("record", &value)?))
             .transpose()
     }
@@ -185,7 +186,7 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
         if !self.collection.totals.contains_key(&field) {
             return Ok(None);
         }
-        read_field_value(self.table, self.collection.uid, field, doc)
+        read_field_value(self.table, self.collection.uid(), field, doc)
     }
 
     /// Builds a document from its record, and loads its values for `fields`.
@@ -238,7 +239,7 @@ impl DocumentReader<'_, TableView> {
     /// This is a merge join of one range scan per field, so it needs no point lookups.
     pub(in crate::images) fn scan(&self, first_doc: DocId, fields: &[FieldId]) -> DocumentIter {
         let table = self.table;
-        let uid = self.collection.uid;
+        let uid = self.collection.uid();
         let mut columns: Vec<_> = fields
             .iter()
             .filter(|field| self.collection.totals.contains_key(field))
@@ -275,7 +276,7 @@ impl DocumentReader<'_, TableView> {
 
     /// Iterates over the documents before `end`, newest first, without loading their values.
     pub(in crate::images) fn scan_reverse(&self, end: DocId) -> DocumentIter {
-        let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
+        let range = keys::record(self.collection.uid(), 0)..keys::record(self.collection.uid(), end);
         Box::new(self.table.range_descending(range).map(|entry| {
             let (key, record) = entry?;
             Ok(Document {
@@ -293,7 +294,7 @@ pub(in crate::images) type DocumentIter = Box<dyn Iterator<Item = Result<Documen
 /// Iterates over the values of one field with their document IDs, from document `first_doc` on.
 pub(in crate::images) fn scan_field_values(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     field: FieldId,
     first_doc: DocId,
 ) -> impl Iterator<Item = Result<(DocId, StoredValue), StateError>> + Send + use<> {

@@ -7,6 +7,7 @@
 //! Key 0 is reserved for the log's *head*, a header entry that records the last event that was removed from the log.
 //! The head exists only after events have been removed.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{EventPosition, StoredCollection, StoredEvent};
 use omma_raft::format::{message_with_checksum, read_message};
 use omma_raft::store::{Batch, Lookup, TableView};
@@ -40,27 +41,30 @@ fn stored_size(event: &StoredEvent) -> u64 {
 /// unused.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
     batch.insert(
-        keys::event(collection.uid, event_position(event)),
+        keys::event(collection.uid(), event_position(event)),
         message_with_checksum(event),
     );
     collection.event_bytes += stored_size(event);
-    digest::add(&mut collection.events_digest, digest::hash_event(collection.uid, event));
+    digest::add(
+        &mut collection.events_digest,
+        digest::hash_event(collection.uid(), event),
+    );
 }
 
 /// Removes an event or a log head in `batch`, and updates the size and digest of `collection`.
 pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
-    batch.remove(keys::event(collection.uid, event_position(event)));
+    batch.remove(keys::event(collection.uid(), event_position(event)));
     collection.event_bytes = collection.event_bytes.saturating_sub(stored_size(event));
     digest::add(
         &mut collection.events_digest,
-        -digest::hash_event(collection.uid, event),
+        -digest::hash_event(collection.uid(), event),
     );
 }
 
 /// Reads the event or log head at `position`.
 pub(in crate::images) fn read_event(
     table: &impl Lookup,
-    collection_uid: u64,
+    collection_uid: CollectionUid,
     position: EventPosition,
 ) -> Result<Option<StoredEvent>, StateError> {
     table
@@ -72,7 +76,7 @@ pub(in crate::images) fn read_event(
 /// Iterates over the events and log heads from `first` to `last` inclusive, in key order.
 pub(in crate::images) fn events_between(
     table: &TableView,
-    collection_uid: u64,
+    collection_uid: CollectionUid,
     first: EventPosition,
     last: EventPosition,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + Send + use<> {

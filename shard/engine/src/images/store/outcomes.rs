@@ -5,6 +5,7 @@
 //! than the retry window, the leader proposes a command to forget them. All replicas therefore stop using an outcome at
 //! the same log index, even though each one deletes it from its key-value table at a different time.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::StoredOutcome;
 use omma_raft::LogIndex;
 use omma_raft::broken;
@@ -16,9 +17,9 @@ use crate::error::StateError;
 
 /// Returns the namespace in which a request ID is unique. This is normally `request_scope`, a hash of the caller and of
 /// the collection name or alias in the request. If `request_scope` is unset (0), the collection's UID is used instead.
-pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
+pub(in crate::images) fn scope(request_scope: u64, collection_uid: CollectionUid) -> u64 {
     if request_scope == 0 {
-        collection_uid
+        collection_uid.0
     } else {
         request_scope
     }
@@ -26,7 +27,7 @@ pub(in crate::images) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
 
 /// The [`scope`] of an outcome's request ID.
 pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
-    scope(outcome.request_scope, outcome.collection_uid)
+    scope(outcome.request_scope, outcome.uid())
 }
 
 /// Reads the outcomes of one request. Outcomes at or before `last_expired_log_index` have expired, and are ignored.

@@ -9,6 +9,7 @@
 //! A tombstone may also hold an [absent image](super::absent). Such tombstones have their own range of keys, because
 //! they are kept for another length of time.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{StoredCollection, StoredSchema, Tombstone, UpsertMode, UpsertRecord};
 use omma_raft::format::{damaged, message_with_checksum, read_message, read_u64, with_checksum};
 use omma_raft::store::{Batch, Lookup, TableView};
@@ -52,14 +53,14 @@ pub(in crate::images) fn tombstone_record(schema: &StoredSchema, tombstone: Tomb
     }
 }
 
-fn table_key(uid: u64, tombstone: &Tombstone) -> Vec<u8> {
+fn table_key(uid: CollectionUid, tombstone: &Tombstone) -> Vec<u8> {
     match tombstone.image {
         Some(_) => keys::absent_image(uid, tombstone.key),
         None => keys::image_tombstone(uid, tombstone.key),
     }
 }
 
-fn missing_since_key(uid: u64, tombstone: &Tombstone) -> Option<Vec<u8>> {
+fn missing_since_key(uid: CollectionUid, tombstone: &Tombstone) -> Option<Vec<u8>> {
     let is_missing = tombstone.image.as_ref().is_some_and(|image| !image.is_expired);
     is_missing.then(|| keys::missing_since(uid, tombstone.create_micros, tombstone.key))
 }
@@ -67,7 +68,7 @@ fn missing_since_key(uid: u64, tombstone: &Tombstone) -> Option<Vec<u8>> {
 /// Adds a tombstone to `batch`, and updates the size and digest of `collection`. The image ID must have neither a
 /// document nor a tombstone.
 pub(in crate::images) fn write_tombstone(batch: &mut Batch, collection: &mut StoredCollection, tombstone: &Tombstone) {
-    let uid = collection.uid;
+    let uid = collection.uid();
     let key = tombstone.key;
     batch.insert(keys::deleted_id(uid, &tombstone.id), with_checksum(&key.to_be_bytes()));
     batch.insert(table_key(uid, tombstone), message_with_checksum(tombstone));
@@ -83,7 +84,7 @@ pub(in crate::images) fn write_tombstone(batch: &mut Batch, collection: &mut Sto
 
 /// Removes a tombstone in `batch`, and updates the size and digest of `collection`.
 pub(in crate::images) fn remove_tombstone(batch: &mut Batch, collection: &mut StoredCollection, tombstone: &Tombstone) {
-    let uid = collection.uid;
+    let uid = collection.uid();
     batch.remove(keys::deleted_id(uid, &tombstone.id));
     batch.remove(table_key(uid, tombstone));
     if let Some(key) = missing_since_key(uid, tombstone) {
@@ -99,7 +100,7 @@ pub(in crate::images) fn remove_tombstone(batch: &mut Batch, collection: &mut St
 /// Iterates over the tombstones of the collection `uid` from `first_key` on, in the order in which they were written.
 pub(in crate::images) fn scan_tombstones(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     first_key: Version,
 ) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
     let mut versions = scan_version_tombstones(table, uid, first_key).peekable();
@@ -116,7 +117,7 @@ pub(in crate::images) fn scan_tombstones(
 /// Like [`scan_tombstones`], for the tombstones that hold only an external version.
 pub(in crate::images) fn scan_version_tombstones(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     first_key: Version,
 ) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
     table
@@ -127,7 +128,7 @@ pub(in crate::images) fn scan_version_tombstones(
 /// Like [`scan_tombstones`], for the tombstones that hold an absent image.
 pub(in crate::images) fn scan_absent_images(
     table: &TableView,
-    uid: u64,
+    uid: CollectionUid,
     first_key: Version,
 ) -> impl Iterator<Item = Result<Tombstone, StateError>> + Send + use<> {
     table
@@ -138,7 +139,7 @@ pub(in crate::images) fn scan_absent_images(
 impl<T: Lookup> DocumentReader<'_, T> {
     /// Reads the tombstone with this key, if it exists.
     pub(in crate::images) fn tombstone(&self, key: Version) -> Result<Option<Tombstone>, StateError> {
-        let uid = self.collection.uid;
+        let uid = self.collection.uid();
         for table_key in [keys::image_tombstone(uid, key), keys::absent_image(uid, key)] {
             if let Some(value) = self.table.look_up(&table_key)? {
                 return Ok(read_message("tombstone", &value).map(Some)?);
@@ -152,7 +153,7 @@ impl<T: Lookup> DocumentReader<'_, T> {
         if self.collection.tombstone_bytes == 0 {
             return Ok(None);
         }
-        let Some(entry) = self.table.look_up(&keys::deleted_id(self.collection.uid, id))? else {
+        let Some(entry) = self.table.look_up(&keys::deleted_id(self.collection.uid(), id))? else {
             return Ok(None);
         };
         match self.tombstone(read_u64("id entry", &entry)?)? {

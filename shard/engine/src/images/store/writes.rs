@@ -7,6 +7,7 @@
 //! A *digest* is a sum of hashes, which replicas compare to detect divergence. Removing an item subtracts its hash.
 
 use omma_cluster::schema::stored;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::{StoredCollection, StoredRecord, StoredValue};
 use omma_raft::format::{message_with_checksum, with_checksum};
@@ -27,10 +28,16 @@ pub(in crate::images) fn write_record(
     doc: DocId,
     record: &StoredRecord,
 ) {
-    batch.insert(keys::id(collection.uid, &record.id), with_checksum(&doc.to_be_bytes()));
-    batch.insert(keys::record(collection.uid, doc), message_with_checksum(record));
+    batch.insert(
+        keys::id(collection.uid(), &record.id),
+        with_checksum(&doc.to_be_bytes()),
+    );
+    batch.insert(keys::record(collection.uid(), doc), message_with_checksum(record));
     collection.image_count += 1;
-    digest::add(&mut collection.digest, digest::hash_record(collection.uid, doc, record));
+    digest::add(
+        &mut collection.digest,
+        digest::hash_record(collection.uid(), doc, record),
+    );
 }
 
 /// Removes a record and its image ID entry in `batch`. The document's values must be removed separately.
@@ -40,12 +47,12 @@ pub(in crate::images) fn remove_record(
     doc: DocId,
     record: &StoredRecord,
 ) {
-    batch.remove(keys::id(collection.uid, &record.id));
-    batch.remove(keys::record(collection.uid, doc));
+    batch.remove(keys::id(collection.uid(), &record.id));
+    batch.remove(keys::record(collection.uid(), doc));
     collection.image_count = collection.image_count.saturating_sub(1);
     digest::add(
         &mut collection.digest,
-        -digest::hash_record(collection.uid, doc, record),
+        -digest::hash_record(collection.uid(), doc, record),
     );
 }
 
@@ -57,7 +64,7 @@ pub(in crate::images) fn write_value(
     doc: DocId,
     value: &StoredValue,
 ) {
-    let uid = collection.uid;
+    let uid = collection.uid();
 
     // The version is stored as an offset from the document ID. The offset is usually 0 and takes one byte.
     let mut encoded = Vec::with_capacity(value.bytes.len() + MAX_VARINT_BYTES);
@@ -97,11 +104,11 @@ pub(in crate::images) fn remove_value(
     doc: DocId,
     value: &StoredValue,
 ) {
-    batch.remove(keys::value(collection.uid, field, doc));
+    batch.remove(keys::value(collection.uid(), field, doc));
     if has_vector_index(collection, field) {
-        batch.insert(keys::tombstone(collection.uid, field, value.version), []);
+        batch.insert(keys::tombstone(collection.uid(), field, value.version), []);
         if value.version != doc {
-            batch.remove(keys::later_version(collection.uid, field, value.version));
+            batch.remove(keys::later_version(collection.uid(), field, value.version));
         }
     }
 
@@ -131,7 +138,7 @@ fn update_totals(
     value: &StoredValue,
     change: ValueChange,
 ) {
-    let hash = digest::hash_value(collection.uid, field, doc, value);
+    let hash = digest::hash_value(collection.uid(), field, doc, value);
     let (sign, digest_change) = match change {
         ValueChange::Added => (1, hash),
         ValueChange::Removed => (-1, -hash),
@@ -154,9 +161,9 @@ pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
 }
 
 /// The entry that remains of a collection after it is dropped.
-pub(in crate::images) fn dropped_collection_entry(uid: u64) -> StoredCollection {
+pub(in crate::images) fn dropped_collection_entry(uid: CollectionUid) -> StoredCollection {
     StoredCollection {
-        uid,
+        uid: uid.0,
         dropped: true,
         ..StoredCollection::default()
     }

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use group::Group;
 use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_of, slot_ranges, slot_set};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::*;
@@ -38,7 +39,7 @@ use crate::search::{SearchOptions, execute};
 const IDS: u32 = 40;
 const REPLICAS: usize = 2;
 /// The collection that is deleted.
-const OTHER: u64 = UID + 1;
+const OTHER: CollectionUid = UID.next();
 
 /// A client request, which may be sent several times.
 struct Request {
@@ -60,7 +61,7 @@ struct Simulation {
     /// The slots that move.
     slots: SlotSet,
     /// The collection UID and document ID at which the purge of the source continues.
-    purge_cursor: (u64, u64),
+    purge_cursor: (CollectionUid, u64),
     purged: bool,
     move_finished: bool,
     /// Move commands that may be delivered again later, each with its group.
@@ -111,7 +112,7 @@ impl Simulation {
             groups,
             moving,
             slots,
-            purge_cursor: (0, 0),
+            purge_cursor: (CollectionUid(0), 0),
             purged: false,
             move_finished: false,
             delayed_commands: Vec::new(),
@@ -337,13 +338,17 @@ impl Simulation {
                     slots,
                     imported_index,
                 };
-                (usize::from(side == MoveSide::Target), 0, Command::AdvanceSlotMove(step))
+                (
+                    usize::from(side == MoveSide::Target),
+                    CollectionUid(0),
+                    Command::AdvanceSlotMove(step),
+                )
             }
             MoveAction::Copy(cursor) => {
                 let Ok(read) = self.groups[0].leader().state.export_slots(1, cursor) else {
                     return;
                 };
-                (1, read.collection_uid, Command::Import(read.batch.unwrap()))
+                (1, read.uid(), Command::Import(read.batch.unwrap()))
             }
             MoveAction::Purge => {
                 let Some(found) = self.groups[0]

@@ -62,7 +62,7 @@ fn field(id: FieldId, dimension: usize) -> Field {
 pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) -> GroupRequestHeader {
     let fields = ids.iter().map(|id| field(*id, dimension)).collect();
     GroupRequestHeader {
-        collection_uid: UID,
+        collection_uid: UID.0,
         fields,
         last_field_id,
         ..GroupRequestHeader::default()

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::values;
+use omma_cluster::uid::HasUid;
 use omma_common::filter::parse;
 use omma_proto::attributes::float;
 use omma_proto_internal::v1::{ComputedValue, SetFields, StoredSchema};
@@ -222,7 +223,7 @@ fn a_restart_from_a_checkpoint_sees_later_updates() {
             .indexes(UID)
             .unwrap()
             .collection_at_checkpoint
-            .uid;
+            .uid();
         assert_eq!(restored, UID, "the checkpoint is used");
         assert_eq!(photos.counts(filters), [IMAGES - 42, 19, 20, 1, 15]);
     }

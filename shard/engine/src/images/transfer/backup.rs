@@ -11,6 +11,7 @@ use std::sync::Arc;
 use omma_cluster::schema::Schema;
 use omma_cluster::schema::image::micros_to_timestamp;
 use omma_cluster::schema::values::Values;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::backup::image_digest;
 use omma_common::ids::FieldId;
 use omma_proto::v1::{BackupImage, BackupValue};
@@ -49,7 +50,7 @@ impl ImageState {
             table,
             collection,
             ..
-        } = self.data().view(header.collection_uid)?;
+        } = self.data().view(header.uid())?;
         let names: BTreeMap<_, _> = Schema::from(header)
             .all_fields()
             .map(|field| (field.id, field.name.clone()))
@@ -94,7 +95,7 @@ impl ImageState {
     pub fn read_group_backup(
         &self,
         id: u64,
-        collection_uid: u64,
+        collection_uid: CollectionUid,
         after_doc: u64,
         max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
@@ -128,7 +129,7 @@ impl ImageState {
     pub fn read_backup_digests(
         &self,
         id: u64,
-        collection_uid: u64,
+        collection_uid: CollectionUid,
         after_doc: u64,
         max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
@@ -168,7 +169,7 @@ impl ImageState {
     pub fn read_backup_images(
         &self,
         id: u64,
-        collection_uid: u64,
+        collection_uid: CollectionUid,
         keys: &[u64],
         max_bytes: usize,
     ) -> Result<Option<ReadGroupBackupResponse>, StateError> {
@@ -191,19 +192,19 @@ impl ImageState {
         Ok(Some(page))
     }
 
-    fn backup_snapshot(&self, id: u64, collection_uid: u64) -> Result<Arc<BackupSnapshot>, StateError> {
+    fn backup_snapshot(&self, id: u64, collection_uid: CollectionUid) -> Result<Arc<BackupSnapshot>, StateError> {
         // Fails if the collection was dropped after the snapshot was opened.
         self.data().view(collection_uid)?;
         self.replica.backups.get(id, collection_uid)
     }
 
     /// The disk space in bytes that ending the running backups of a collection would free.
-    pub fn backup_disk_bytes(&self, collection_uid: u64) -> u64 {
+    pub fn backup_disk_bytes(&self, collection_uid: CollectionUid) -> u64 {
         self.replica.backups.retained_disk_bytes(collection_uid)
     }
 
     /// Drops the snapshots of a collection's running backups, whose next read then fails as expired.
-    pub fn abort_backups(&self, collection_uid: u64) {
+    pub fn abort_backups(&self, collection_uid: CollectionUid) {
         self.replica.backups.drop_for_collection(collection_uid);
     }
 }
@@ -435,7 +436,7 @@ mod tests {
         apply(&state, 1, upsert(&mut rng, 1));
         let backup_snapshots: Vec<_> = (0..MAX_SNAPSHOTS / 2).map(|_| begin(&state).unwrap()).collect();
         assert!(matches!(begin(&state), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
-        let wrong_collection = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
+        let wrong_collection = state.read_group_backup(backup_snapshots[0].backup_id, UID.next(), 0, 1);
         assert!(matches!(wrong_collection, Err(StateError::BackupExpired)));
         apply(
             &state,
@@ -472,7 +473,7 @@ mod tests {
         let snapshot = begin(&state).unwrap();
         assert_eq!(state.backup_disk_bytes(UID), 0);
         write_all(51);
-        assert!(state.backup_disk_bytes(UID) > 50 * DIMENSION as u64 && state.backup_disk_bytes(UID + 1) == 0);
+        assert!(state.backup_disk_bytes(UID) > 50 * DIMENSION as u64 && state.backup_disk_bytes(UID.next()) == 0);
         state.abort_backups(UID);
         assert!(matches!(
             read_all(&state, &snapshot, 10),

@@ -1,5 +1,6 @@
 //! Scans the documents (stored images) and the tombstones of a collection together, in the order of the Raft log.
 
+use omma_cluster::uid::HasUid;
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::Tombstone;
 use omma_raft::store::TableView;
@@ -53,7 +54,7 @@ pub(super) fn scan_entries(
     fields: &[FieldId],
 ) -> impl Iterator<Item = Result<Entry, StateError>> + use<> {
     let mut documents = images.scan(first_key, fields).peekable();
-    let mut tombstones = scan_tombstones(images.table, images.collection.uid, first_key).peekable();
+    let mut tombstones = scan_tombstones(images.table, images.collection.uid(), first_key).peekable();
     std::iter::from_fn(move || {
         let is_document_next = match (documents.peek(), tombstones.peek()) {
             (Some(Ok(document)), Some(Ok(tombstone))) => document.doc < tombstone.key,

@@ -16,6 +16,7 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use omma_cluster::slot::{SlotSet, slot_of, slot_set};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{
     ExportSlotsResponse, ImportRecords, ImportedJobs, SlotCursor, SlotState, StoredCollection, UpsertRecord,
 };
@@ -64,7 +65,7 @@ impl ImageState {
             data: &data,
             leaving_slots,
             cursor,
-            uid: 0,
+            uid: CollectionUid::default(),
             batch,
             bytes: 0,
         };
@@ -74,7 +75,7 @@ impl ImageState {
             ..reader.batch
         };
         Ok(ExportSlotsResponse {
-            collection_uid: reader.uid,
+            collection_uid: reader.uid.0,
             batch: Some(batch),
         })
     }
@@ -87,14 +88,19 @@ impl ImageState {
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be
     /// read.
-    pub fn next_purge_batch(&self, move_id: u64, uid: u64, start_doc: DocId) -> Result<Option<PurgeBatch>, StateError> {
+    pub fn next_purge_batch(
+        &self,
+        move_id: u64,
+        uid: CollectionUid,
+        start_doc: DocId,
+    ) -> Result<Option<PurgeBatch>, StateError> {
         let data = self.data();
         let released_slots = moving_slots(&data, move_id, &[SlotState::Gone])?;
         let Some(collection) = data
             .collections
             .live_collections()
             .into_iter()
-            .find(|live| live.uid >= uid)
+            .find(|live| live.uid() >= uid)
         else {
             return Ok(None);
         };
@@ -104,15 +110,15 @@ impl ImageState {
             collection: &collection,
         };
         let mut purge = PurgeBatch {
-            uid: collection.uid,
+            uid: collection.uid(),
             ids: Vec::new(),
-            resume_at: (collection.uid + 1, 0),
+            resume_at: (collection.uid().next(), 0),
         };
-        let first_doc = if collection.uid == uid { start_doc } else { 0 };
+        let first_doc = if collection.uid() == uid { start_doc } else { 0 };
         for (scanned_count, entry) in scan_entries(&images, first_doc, &[]).enumerate() {
             let entry = entry?;
             if scanned_count == MAX_SCANNED_ENTRIES || purge.ids.len() == MAX_BATCH_ENTRIES {
-                purge.resume_at = (collection.uid, entry.key());
+                purge.resume_at = (collection.uid(), entry.key());
                 break;
             }
             if released_slots.contains(slot_of(entry.image_id())) {
@@ -138,11 +144,11 @@ fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Resul
 #[derive(Debug)]
 pub struct PurgeBatch {
     /// The collection of the images.
-    pub uid: u64,
+    pub uid: CollectionUid,
     /// The IDs of the images and tombstones. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
     /// The collection UID and document ID at which to continue.
-    pub resume_at: (u64, DocId),
+    pub resume_at: (CollectionUid, DocId),
 }
 
 /// Fills one export batch.
@@ -154,7 +160,7 @@ struct ChangeReader<'a> {
     /// the change log, the ID of a new document, or the log index of an outcome.
     cursor: SlotCursor,
     /// The collection of the batch, or 0 while the batch has no records or removals.
-    uid: u64,
+    uid: CollectionUid,
     batch: ImportRecords,
     /// Approximate size of the batch so far.
     bytes: usize,
@@ -184,10 +190,10 @@ impl ChangeReader<'_> {
             self.batch.jobs = collections.iter().filter_map(jobs_to_import).collect();
         }
 
-        let first_uid = self.cursor.collection_uid;
+        let first_uid = self.cursor.uid();
         for collection in collections
             .iter()
-            .filter(|collection| !collection.dropped && collection.uid >= first_uid)
+            .filter(|collection| !collection.dropped && collection.uid() >= first_uid)
         {
             if !self.read_collection(collection)? {
                 return Ok(());
@@ -220,14 +226,14 @@ impl ChangeReader<'_> {
 
     /// Reads a collection's change log, and then its new documents. Returns whether both were read to the end.
     fn read_collection(&mut self, collection: &StoredCollection) -> Result<bool, StateError> {
-        let uid = collection.uid;
+        let uid = collection.uid();
         // A batch has records of one collection only.
-        if self.uid != 0 && self.uid != uid {
+        if self.uid != CollectionUid::default() && self.uid != uid {
             return Ok(false);
         }
         let last_imported_version = first_version_after(LogIndex(self.cursor.imported_index)) - 1;
-        if self.cursor.collection_uid != uid {
-            self.cursor.collection_uid = uid;
+        if self.cursor.uid() != uid {
+            self.cursor.collection_uid = uid.0;
             self.cursor.is_copying_new_images = false;
             self.cursor.key = last_imported_version;
         }
@@ -259,7 +265,7 @@ impl ChangeReader<'_> {
         };
         if is_complete {
             self.cursor = SlotCursor {
-                collection_uid: uid + 1,
+                collection_uid: uid.next().0,
                 is_copying_new_images: false,
                 key: last_imported_version,
                 ..self.cursor
@@ -273,7 +279,7 @@ impl ChangeReader<'_> {
     /// Each changed image is sent as a removal, followed by its current state if it still exists. If it has left a
     /// tombstone, that tombstone is not older than the change, so [`Self::read_new_entries`] sends it later.
     fn read_changes(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
-        let uid = images.collection.uid;
+        let uid = images.collection.uid();
         let move_id = self.batch.move_id;
         let change_log_key = |key| keys::move_log_entry(move_id, uid, key);
         for entry in images.table.range(
@@ -323,7 +329,7 @@ impl ChangeReader<'_> {
 
     fn add_record(&mut self, images: &DocumentReader<TableView>, record: UpsertRecord) {
         self.bytes += record.encoded_len();
-        self.uid = images.collection.uid;
+        self.uid = images.collection.uid();
         self.batch.schema.get_or_insert_with(|| images.schema().clone());
         self.batch.records.push(record);
     }

@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use omma_cluster::schema::values;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_proto_internal::v1::snapshot_item::Item;
 use omma_proto_internal::v1::{
@@ -82,8 +83,8 @@ pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
     });
     let contents = live_collections.into_iter().flat_map(move |collection| {
         let records = records(&table, &collection);
-        let tombstones = tombstones(&table, collection.uid);
-        events(&table, collection.uid).chain(tombstones).chain(records)
+        let tombstones = tombstones(&table, collection.uid());
+        events(&table, collection.uid()).chain(tombstones).chain(records)
     });
 
     encode_chunks(
@@ -124,7 +125,7 @@ fn records(
     table: &TableView,
     collection: &StoredCollection,
 ) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
-    let collection_uid = collection.uid;
+    let collection_uid = collection.uid();
     let images = DocumentReader { table, collection };
     let fields: Vec<_> = images.all_fields().collect();
     let start_doc_id = 0;
@@ -132,7 +133,7 @@ fn records(
         let document = document?;
         let values = document.stored_values().collect();
         Ok(Item::Record(SnapshotRecord {
-            collection_uid,
+            collection_uid: collection_uid.0,
             doc: document.doc,
             record: Some(document.record),
             values,
@@ -141,10 +142,13 @@ fn records(
 }
 
 /// The subscription events of a collection, including the header entry of each event log, as snapshot items.
-fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+fn events(
+    table: &TableView,
+    collection_uid: CollectionUid,
+) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     let item = move |event| {
         Item::Event(SnapshotEvent {
-            collection_uid,
+            collection_uid: collection_uid.0,
             event: Some(event),
         })
     };
@@ -153,11 +157,14 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
 }
 
 /// The tombstones of a collection's deleted images, as snapshot items.
-fn tombstones(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+fn tombstones(
+    table: &TableView,
+    collection_uid: CollectionUid,
+) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     let first_key = 0;
     scan_tombstones(table, collection_uid, first_key).map(move |tombstone| {
         Ok(Item::Tombstone(SnapshotTombstone {
-            collection_uid,
+            collection_uid: collection_uid.0,
             tombstone: Some(tombstone?),
         }))
     })
@@ -215,7 +222,7 @@ pub(in crate::images) fn install(
         return Err(damaged("it is incomplete"));
     }
     for collection in collections.into_values() {
-        batch.insert(keys::collection(collection.uid), message_with_checksum(&collection));
+        batch.insert(keys::collection(collection.uid()), message_with_checksum(&collection));
     }
     batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
     Ok(table.apply(batch)?)
@@ -227,7 +234,7 @@ pub(in crate::images) fn install(
 #[derive(Default)]
 struct SnapshotReceiver {
     batch: Batch,
-    collections: HashMap<u64, StoredCollection>,
+    collections: HashMap<CollectionUid, StoredCollection>,
     /// Number of records received so far.
     record_count: u64,
     /// Whether the end item has arrived with the correct record count.
@@ -252,19 +259,19 @@ impl SnapshotReceiver {
                 id,
             }) => {
                 self.batch.insert(
-                    keys::move_log_entry(self.move_id, collection_uid, key),
+                    keys::move_log_entry(self.move_id, CollectionUid(collection_uid), key),
                     with_checksum(id.as_bytes()),
                 );
             }
             Item::Event(SnapshotEvent { collection_uid, event }) => {
-                let collection = self.collections.get_mut(&collection_uid);
+                let collection = self.collections.get_mut(&CollectionUid(collection_uid));
                 let (collection, event) = collection
                     .zip(event)
                     .ok_or_else(|| damaged("an event belongs to no collection"))?;
                 write_event(&mut self.batch, collection, &event);
             }
             Item::Tombstone(item) => {
-                let collection = self.collections.get_mut(&item.collection_uid);
+                let collection = self.collections.get_mut(&item.uid());
                 let (collection, tombstone) = collection
                     .zip(item.tombstone)
                     .ok_or_else(|| damaged("a tombstone belongs to no collection"))?;
@@ -309,21 +316,21 @@ impl SnapshotReceiver {
         self.collections = start
             .collections
             .into_iter()
-            .map(|collection| (collection.uid, without_totals(collection)))
+            .map(|collection| (collection.uid(), without_totals(collection)))
             .collect();
         Ok(())
     }
 
     fn receive_record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
         let SnapshotRecord {
-            collection_uid: uid,
+            collection_uid,
             doc,
             record,
             values,
         } = item;
         let collection = self
             .collections
-            .get_mut(&uid)
+            .get_mut(&CollectionUid(collection_uid))
             .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
 

@@ -2,6 +2,7 @@
 //!
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{CompleteDuplicates, StartDuplicates};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -92,9 +93,7 @@ fn only_the_oldest_open_job_by_filter_of_a_collection_takes_steps() {
 
             let jobs = cluster.0.jobs.clone();
             for job in jobs.iter().filter(|job| !has_ended(job)) {
-                let is_ahead = |other: &&JobEntry| {
-                    other.collection_uid == job.collection_uid && other.id < job.id && !has_ended(other)
-                };
+                let is_ahead = |other: &&JobEntry| other.uid() == job.uid() && other.id < job.id && !has_ended(other);
                 let head_id = jobs.iter().filter(is_ahead).map(|other| other.id).min();
                 let is_stopped = matches!(job.state(), JobState::Paused | JobState::Failed);
 
