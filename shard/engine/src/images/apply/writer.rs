@@ -94,6 +94,9 @@ impl<'a> CollectionWriter<'_, 'a> {
             return;
         }
 
+        // The version is stored as an unsigned offset from the document ID.
+        assert!(version >= old.doc, "a value must not be older than its document");
+
         let schema = schema_of(self.collection);
         if stored::filterable_field_ids(schema).any(|field| differs(&field)) {
             self.index_changes.push(IndexChange::Update {

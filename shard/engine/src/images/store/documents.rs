@@ -53,6 +53,12 @@ impl Document {
 
     /// Iterates over the loaded values with their versions.
     pub(in crate::images) fn stored_values(&self) -> impl Iterator<Item = (FieldId, StoredValue)> {
+        // A wrong version would remove the wrong embeddings from an index, and corrupt the digest.
+        assert!(
+            self.versions.keys().eq(self.values.keys()),
+            "each value must have a version"
+        );
+
         self.versions
             .values()
             .zip(&self.values)
