@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::http::Method;
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
-use prost::Message;
+use prost::{Message, Name};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -104,7 +104,7 @@ impl Endpoint {
     pub(super) fn from_rpc<Req, Res>(method: &Method) -> Self
     where
         Req: Message + Default + DeserializeOwned + 'static,
-        Res: Message + Default + Serialize + JsonSchema + 'static,
+        Res: Message + Name + Default + Serialize + JsonSchema + 'static,
     {
         match *method {
             Method::GET | Method::DELETE => Self {

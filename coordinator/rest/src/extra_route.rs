@@ -11,12 +11,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
 use omma_coordinator::access::ClientId;
+use omma_proto::codec::decode;
+use omma_proto::stubs::AnyMessage;
 use omma_server::serve::ConnectInfo;
 use prost::{Message, Name};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 
-use super::codec::{AnyMessage, decode};
 use super::endpoint::{Endpoint, Route, SchemaFn};
 use super::error::{RestError, RestResult};
 use super::gateway::{Gateway, RestCall};
@@ -163,7 +164,7 @@ impl AuthorizedCall {
     ///
     /// # Errors
     /// Returns the RPC's error.
-    pub async fn call_rpc<Res: Message + Default>(
+    pub async fn call_rpc<Res: Message + Name + Default>(
         &self,
         rpc: &'static str,
         message: impl Message + 'static,

@@ -15,16 +15,17 @@ use omma_common::deadline::{MESSAGE_TIMEOUT_HEADER, TIMEOUT_HEADER};
 use omma_common::error::{ApiError, Reason};
 use omma_coordinator::access::{ClientId, REST_ROUTE_HEADER, gzip};
 use omma_coordinator::{LocalApi, RpcService, to_outcome_unknown};
+use omma_proto::codec::decode;
+use omma_proto::stubs::{AnyCodec, AnyMessage};
 use omma_server::fair::QuotaGuard;
 use omma_server::serve::{ConnectInfo, hold_until_sent};
 use parking_lot::Mutex;
-use prost::Message;
+use prost::{Message, Name};
 use serde::Serialize;
 use tonic::Status;
 use tonic::body::Body as GrpcBody;
 use tonic::codegen::http;
 
-use super::codec::{AnyCodec, AnyMessage, decode};
 use super::error::{RestError, RestResult};
 use super::form::{self, Form};
 use super::request::RestRequest;
@@ -189,7 +190,7 @@ impl Gateway {
     ) -> Result<BoxStream<'static, Result<Res, Status>>, RestError>
     where
         Req: Message + Send + Sync + 'static,
-        Res: Message + Default + Send + Sync + 'static,
+        Res: Message + Name + Default + Send + Sync + 'static,
     {
         if is_gzip(headers)? {
             return Err(ApiError::invalid_field(
@@ -248,7 +249,7 @@ pub(super) struct RestCall {
 
 impl RestCall {
     /// Calls the RPC and returns its response as JSON. A large response counts against the client's memory budget.
-    pub(super) fn respond_json<Req: Message + 'static, Res: Message + Default + Serialize>(
+    pub(super) fn respond_json<Req: Message + 'static, Res: Message + Name + Default + Serialize>(
         self,
         build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
     ) -> BoxFuture<'static, RestResult> {
@@ -279,7 +280,7 @@ impl RestCall {
     }
 
     /// Calls the RPC with the message from `build_message`, and decodes its response.
-    pub(super) async fn call_rpc<Req: Message + 'static, Res: Message + Default>(
+    pub(super) async fn call_rpc<Req: Message + 'static, Res: Message + Name + Default>(
         self,
         build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
     ) -> Result<Res, RestError> {

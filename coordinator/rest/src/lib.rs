@@ -24,7 +24,6 @@
 mod assets;
 mod boxes;
 mod cluster;
-mod codec;
 mod conditions;
 mod duplicates;
 mod endpoint;

@@ -98,7 +98,7 @@ impl<Req: JsonSchema, Res> RpcRoutes<'_, Req, Res> {
     pub(super) fn json_route(self, method: Method, path: &'static str) -> Self
     where
         Req: Message + Default + DeserializeOwned + 'static,
-        Res: Message + Default + Serialize + JsonSchema + 'static,
+        Res: Message + Name + Default + Serialize + JsonSchema + 'static,
     {
         let endpoint = Endpoint::from_rpc::<Req, Res>(&method);
         self.route(method, path, endpoint)

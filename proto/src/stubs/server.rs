@@ -57,6 +57,8 @@ pub fn unary<S: Send + Sync + 'static, Req: Message + Name + Default + 'static, 
     serve_any(limits, request, Box::new(handle))
 }
 
+// Inlined, so that it is compiled in the server's crate, which is optimized more than this one.
+#[inline]
 fn serve_any(
     limits: MessageLimits,
     request: http::Request<Body>,
