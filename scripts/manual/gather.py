@@ -5,6 +5,7 @@ repository. The linked files are copied into the book.
 """
 
 import os
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -12,15 +13,14 @@ from pathlib import Path
 from pages import DOCS, LINK, ROOT, SUMMARY, chapters
 
 
-def book_path(file, folder):
-    """Returns the path of a repository file in the book. Source files get a .txt suffix, so that browsers display them.
-    """
+def book_path(file: Path, folder: Path) -> Path:
+    """Returns a repository file's path in the book. Source files get the suffix .txt, so that browsers show them."""
     if file.is_relative_to(DOCS):
         return folder / file.relative_to(DOCS)
     return folder / "repository" / f"{file.relative_to(ROOT)}{'' if file in chapters() else '.txt'}"
 
 
-def copy(file, folder):
+def copy(file: Path, folder: Path) -> Path:
     target = book_path(file, folder)
     target.parent.mkdir(parents=True, exist_ok=True)
     if not target.exists():
@@ -28,11 +28,11 @@ def copy(file, folder):
     return target
 
 
-def gather(page, folder):
+def gather(page: Path, folder: Path) -> None:
     """Copies a page and the files that it links to."""
     target = copy(page, folder)
 
-    def relink(match):
+    def relink(match: re.Match[str]) -> str:
         file = (page.parent / match[0]).resolve()
         if not file.is_file():
             sys.exit(f"{page.relative_to(ROOT)} links to {match[0]}, which is not a file")

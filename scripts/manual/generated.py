@@ -1,5 +1,8 @@
 """Lists the manual's generated files. As a program, it writes them."""
 
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
 import limits
 import metrics
 import plots
@@ -11,18 +14,18 @@ import reference_rest
 from pages import DOCS, complete
 
 
-def reference(name, module):
+def reference(name: str, paragraphs: Callable[[], Iterable[str]]) -> tuple[Path, Callable[[], str]]:
     page = DOCS / f"reference/{name}.md"
-    return page, lambda: complete(page, module.paragraphs())
+    return page, lambda: complete(page, paragraphs())
 
 
 # For each file, the function that returns its current content.
 FILES = dict(
     [
-        reference("cli", reference_cli),
-        reference("rest", reference_rest),
-        reference("grpc", reference_grpc),
-        reference("python", reference_python),
+        reference("cli", reference_cli.paragraphs),
+        reference("rest", reference_rest.paragraphs),
+        reference("grpc", reference_grpc.paragraphs),
+        reference("python", reference_python.paragraphs),
         (reasons.PAGE, reasons.render_page),
         (limits.PAGE, limits.render_page),
         (metrics.PAGE, metrics.render_page),

@@ -4,9 +4,12 @@ import base64
 import json
 import os
 import shutil
+from collections.abc import Iterable
+from pathlib import Path
+
+from PIL import Image
 
 from pages import ROOT
-from PIL import Image
 
 PHOTOS = ROOT / "integration-tests/tests/cluster/real_models"
 TINY_MODELS = ROOT / "shard/encoder/models/fixtures/publishers"
@@ -18,12 +21,12 @@ COPIES = {
 }
 
 
-def add_products(home, numbers):
+def add_products(home: Path, numbers: Iterable[int]) -> None:
     """Adds photos of two products to Pictures, and their labels to labels.csv.
 
     Each of `numbers` adds one photo per product, and determines its file name, rotation and `stock` attribute.
     """
-    with open(home / "labels.csv", "a") as labels:
+    with (home / "labels.csv").open("a") as labels:
         for product, name in {"boots": "rocket.jpg", "teapot": "cup.jpg"}.items():
             (home / "Pictures" / product).mkdir(exist_ok=True)
             for n in numbers:
@@ -31,7 +34,7 @@ def add_products(home, numbers):
                 labels.write(f"{product}/{n}.jpg,{product},{product},{n}\n")
 
 
-def add_tiny_models(home):
+def add_tiny_models(home: Path) -> None:
     """Adds tiny test models. Omma prefers a local folder with a model's name to downloading that model."""
     scores = {"unrelated": 0.0, "match_threshold": 0.5}
     for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2", "owlvit": "owlvit"}.items():
@@ -39,21 +42,23 @@ def add_tiny_models(home):
         (home / name / "calibration.json").write_text(json.dumps({"images": scores, "texts": scores}))
 
 
-def backdate_files(folder):
+def backdate_files(folder: Path) -> None:
     """Makes files a minute old, because a watcher postpones files that may still be being written."""
     for path in folder.rglob("*"):
         modified = path.stat().st_mtime - 60
         os.utime(path, (modified, modified))
 
 
-def add_clone(home):
+def add_clone(home: Path) -> None:
     """Copies the parts of the repository that the example programs are built from."""
     for part in ("client/go", "client/typescript", "integration-tests/stubs", "proto"):
-        shutil.copytree(ROOT / part, home / "omma" / part, ignore=shutil.ignore_patterns("node_modules", "dist", "target"))
+        shutil.copytree(
+            ROOT / part, home / "omma" / part, ignore=shutil.ignore_patterns("node_modules", "dist", "target")
+        )
     shutil.copy(ROOT / "LICENSE", home / "omma")
 
 
-def create(home, http):
+def create(home: Path, http: str) -> None:
     """Fills the folder `home`. `http` is the address of the server's REST API."""
     for photo, names in COPIES.items():
         for name in names:

@@ -1,6 +1,7 @@
 """Generates the values in docs/reference/limits.md from the servers' `--help` and from Rust constants.
 
-The name of a limit and the effect of exceeding it are written by hand. The "Flag" cell of a row selects what is generated:
+The name of a limit and the effect of exceeding it are written by hand. The "Flag" cell of a row selects
+what is generated:
 
 - "`--max-k`": the default, the unit, and the servers that have the flag.
 - "fixed <!-- NAME -->": the number at the start of the "Default" cell, converted to the row's unit. The constant is a
@@ -16,7 +17,8 @@ import functools
 import operator
 import re
 import sys
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from pages import DOCS, ROOT, rust_sources
 from program import help_text
@@ -38,7 +40,7 @@ FLAG_UNITS = {"KIB": "KiB", "MIB": "MiB"}
 BYTE_UNITS = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10}
 TIME_UNITS = {"minute": 60, "minutes": 60, "hour": 3600, "hours": 3600, "day": 86400, "days": 86400}
 DURATION_SECONDS = {"from_millis": 0.001, "from_secs": 1, "from_mins": 60, "from_hours": 3600}
-OPERATORS = {
+OPERATORS: dict[type[ast.operator], Callable[[Any, Any], float]] = {
     ast.Add: operator.add,
     ast.Sub: operator.sub,
     ast.Mult: operator.mul,
@@ -55,9 +57,9 @@ class Flag(NamedTuple):
     servers: list[str]
 
 
-def read_flags():
+def read_flags() -> dict[str, Flag]:
     """Returns the servers' flags that take a value, by name."""
-    flags = {}
+    flags: dict[str, Flag] = {}
     for command, server in SERVERS.items():
         for name, value_name, description in OPTION.findall(help_text(command)):
             match = re.search(r"\[default: (\d+)\]", description)
@@ -72,27 +74,31 @@ def read_flags():
 
 
 @functools.cache
-def read_constants(path):
+def read_constants(path: str) -> dict[str, str]:
     """Returns the expressions of the constants in a Rust file, by name."""
     return dict(CONSTANT.findall(rust_sources()[path]))
 
 
-def find_constant(name, path_end=""):
+def find_constant(name: str, path_end: str = "") -> str:
     """Returns the path of the file that defines a constant."""
     if not path_end and name in read_constants(SHARED_LIMITS):
         return SHARED_LIMITS
-    paths = [path for path in rust_sources() if f"/{path}".endswith(path_end and f"/{path_end}") and name in read_constants(path)]
+    paths = [
+        path
+        for path in rust_sources()
+        if f"/{path}".endswith(path_end and f"/{path_end}") and name in read_constants(path)
+    ]
     if len(paths) != 1:
         sys.exit(f"exactly one file must define {name}, not {paths}: correct or remove its row in {PAGE}")
     return paths[0]
 
 
-def evaluate_constant(path, name):
+def evaluate_constant(path: str, name: str) -> float:
     """Returns a constant's value, in seconds for a `Duration`. It may use other constants."""
     constants = read_constants(path)
     unsupported = f"cannot evaluate {name} in {path}: {constants[name]}"
 
-    def evaluate(node):
+    def evaluate(node: ast.expr) -> float:
         match node:
             case ast.Constant(int(value)):
                 return value
@@ -112,22 +118,22 @@ def evaluate_constant(path, name):
     return evaluate(expression.body)
 
 
-def flag_default_constants():
+def flag_default_constants() -> set[str]:
     """Returns the names of the constants from which the coordinator's flags take their defaults."""
     files = [ROOT / "coordinator/validate/src/limits.rs", *(ROOT / "coordinator/validate/src/limits").glob("*.rs")]
     return {name for file in files for name in re.findall(r"\bMAX_\w+", file.read_text())}
 
 
-def format_default(flag):
+def format_default(default: int, flag_unit: str) -> str:
     """Formats a flag's default. A large number of bytes is also given in a larger unit."""
-    if flag.unit == "bytes":
+    if flag_unit == "bytes":
         for unit, size in BYTE_UNITS.items():
-            if flag.default >= size:
-                return f"{flag.default:,} ({flag.default / size:g} {unit})"
-    return f"{flag.default:,}"
+            if default >= size:
+                return f"{default:,} ({default / size:g} {unit})"
+    return f"{default:,}"
 
 
-def render_page():
+def render_page() -> str:
     """Returns the page with current values."""
     flags = read_flags()
     constants = {name for name in read_constants(SHARED_LIMITS) if name.startswith("MAX_")}
@@ -153,7 +159,7 @@ def render_page():
             unit = flag.unit
             setting = f"`{name}` ({', '.join(flag.servers)})"
             if flag.default is not None:
-                default = format_default(flag)
+                default = format_default(flag.default, flag.unit)
         elif source := CONSTANT_CELL.fullmatch(setting):
             path_end, name = source.groups(default="")
             path = find_constant(name, path_end)

@@ -12,12 +12,14 @@ from pages import DOCS, prose, rust_sources
 PAGE = DOCS / "reference/metrics.md"
 TEXT = r'"((?:[^"\\]|\\.)*)"'
 # Matches `Counters::new("NAME", "HELP"` or `gauge("NAME", help`, and captures the type, the name and the literal help.
-DECLARATION = re.compile(rf'\b(counter|gauge|histogram)s?(?:::\w+)?\(\s*"(omma_\w+)",\s*(?:{TEXT}|help)', re.IGNORECASE | re.DOTALL)
+DECLARATION = re.compile(
+    rf'\b(counter|gauge|histogram)s?(?:::\w+)?\(\s*"(omma_\w+)",\s*(?:{TEXT}|help)', re.IGNORECASE | re.DOTALL
+)
 HELP_VARIABLE = re.compile(rf"let help =\s*{TEXT}", re.DOTALL)
 ROW = re.compile(r"^\| `(omma_\w+)` \|[^|]*\|([^|]*)\|[^|]*\|", re.MULTILINE)
 
 
-def read_metrics():
+def read_metrics() -> dict[str, tuple[str, str]]:
     """Returns the type and the help of each metric, by name."""
     metrics = {}
     for source in rust_sources().values():
@@ -29,14 +31,16 @@ def read_metrics():
     return metrics
 
 
-def render_page():
+def render_page() -> str:
     metrics = read_metrics()
     page = PAGE.read_text()
     documented = {name for name, _ in ROW.findall(page)}
     if documented != metrics.keys():
-        sys.exit(f"in {PAGE}, add rows for {sorted(metrics.keys() - documented)}, and remove those of {sorted(documented - metrics.keys())}")
+        missing = sorted(metrics.keys() - documented)
+        obsolete = sorted(documented - metrics.keys())
+        sys.exit(f"in {PAGE}, add rows for {missing}, and remove those of {obsolete}")
 
-    def render_row(row):
+    def render_row(row: re.Match[str]) -> str:
         name, labels = row.groups()
         kind, description = metrics[name]
         return f"| `{name}` | {kind} |{labels}| {description} |"

@@ -11,10 +11,12 @@ import shlex
 import shutil
 import signal
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
-import home
 import pytest
+
+import home
 from pages import DOCS, ROOT, blocks, chapters
 from program import ENVIRONMENT, OMMA, PYTHON_ENVIRONMENT, server
 
@@ -24,21 +26,21 @@ STUBS = bool(os.environ.get("CHECK_STUBS"))
 
 
 class Network:
-    """Loopback addresses for one page, so that the manual's ports are free. On Linux, all of 127.0.0.0/8 is loopback."""
+    """Loopback addresses for one page, so that the manual's ports are free. On Linux, 127.0.0.0/8 is loopback."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.prefix = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}."
         self.host = f"{self.prefix}100"
         self.grpc, self.http = (f"{self.host}:{port}" for port in (7700, 8080))
 
-    def adapt(self, script):
+    def adapt(self, script: str) -> str:
         """Rewrites a script to use this page's loopback addresses instead of the addresses in the manual."""
         serve = f"omma serve --listen {self.grpc} --http {self.http} "
         script = script.replace("127.0.0.1", self.host).replace("10.0.0.", self.prefix).replace("omma serve ", serve)
         return f"export OMMA_ENDPOINT=http://{self.grpc}\n{script}"
 
 
-def is_runnable(page):
+def is_runnable(page: Path) -> bool:
     """Returns whether a page has commands to test. deploy/kind/try covers the Docker and Kubernetes pages instead."""
     if page.stem == "grpc":
         return STUBS
@@ -46,12 +48,12 @@ def is_runnable(page):
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
 
 
-def page_script(page):
+def page_script(page: Path) -> str:
     test_blocks = [block for block in blocks(page) if block.directive or block.language == "sh"]
     return "\n".join(f"{block.directive or 'eval'} {shlex.quote(block.code)}" for block in test_blocks)
 
 
-def run(script, folder):
+def run(script: str, folder: Path) -> None:
     """Runs a script with `folder` as its home, and then kills all processes that it started."""
     environment = ENVIRONMENT | {
         "HOME": str(folder),
@@ -60,17 +62,21 @@ def run(script, folder):
         "PYTHONPATH": PYTHON_ENVIRONMENT["PYTHONPATH"],
         "OMMA_CACHE": str(folder.parent / "cache"),
     }
-    command = ["bash", "-c", f'source "$0"\n{script}', Path(__file__).with_name("directives.sh")]
-    with subprocess.Popen(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, start_new_session=True) as shell:
+    command = ["bash", "-c", f'source "$0"\n{script}', str(Path(__file__).with_name("directives.sh"))]
+    with subprocess.Popen(
+        command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, start_new_session=True
+    ) as shell:
         try:
-            assert shell.wait(timeout=1800 if REAL_MODELS or STUBS else 300) == 0, "a command has failed: see the output"
+            assert shell.wait(timeout=1800 if REAL_MODELS or STUBS else 300) == 0, (
+                "a command has failed: see the output"
+            )
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
 
 
 @pytest.fixture(scope="session")
-def homes(tmp_path_factory):
+def homes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Provides the parent of all home folders, with a shared cache for ONNX Runtime and models."""
     parent = tmp_path_factory.mktemp("manual")
     runtime = Path(subprocess.check_output([OMMA, "runtime-library"], text=True).strip()).parent
@@ -80,8 +86,8 @@ def homes(tmp_path_factory):
     shutil.rmtree(parent)
 
 
-@pytest.mark.parametrize("page", list(filter(is_runnable, chapters())), ids=lambda page: page.stem)
-def test_the_commands_succeed(page, homes):
+@pytest.mark.parametrize("page", [page for page in chapters() if is_runnable(page)], ids=lambda page: page.stem)
+def test_the_commands_succeed(page: Path, homes: Path) -> None:
     folder = homes / page.stem
     network = Network()
     home.create(folder, network.http)

@@ -2,8 +2,10 @@
 
 import json
 import re
+from pathlib import Path
 
 import pytest
+
 from generated import FILES
 from pages import BLOCK, DOCS, ROOT, SUMMARY, blocks, chapters
 from program import help_text, subcommands
@@ -11,19 +13,23 @@ from program import help_text, subcommands
 FLAG = re.compile(r"(?<![\w-])--?[a-z][\w-]*")
 # Matches `omma` at the start of a command, and its arguments. Elsewhere, the word may be a Helm release name.
 OMMA = re.compile(r"(?:^|[(|;&]|bin/|release/| -- )\s*(?:\w+=\S+ )*(?:omma|cargo run -p omma-cli --) ([^|;&)]*)")
-each_page = pytest.mark.parametrize("page", [ROOT / "README.md", *chapters()], ids=lambda page: str(page.relative_to(ROOT)))
+each_page = pytest.mark.parametrize(
+    "page", [ROOT / "README.md", *chapters()], ids=lambda page: str(page.relative_to(ROOT))
+)
 
 
-def code_lines(page):
+def code_lines(page: Path) -> list[str]:
     """Returns the lines of all `sh` blocks and inline code spans, without quoted strings and comments."""
-    lines = [line for block in blocks(page) if block.language == "sh" for line in block.code.replace("\\\n", "").splitlines()]
+    lines = [
+        line for block in blocks(page) if block.language == "sh" for line in block.code.replace("\\\n", "").splitlines()
+    ]
     lines += [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", BLOCK.sub("", page.read_text()))]
     return [re.sub(r""""[^"]*"|'[^']*'| #.*""", "", line) for line in lines]
 
 
-def unknown_flags(arguments):
+def unknown_flags(arguments: str) -> list[str]:
     """Returns the flags that the command does not accept. Raises an error if the command itself is unknown."""
-    command = []
+    command: list[str] = []
     words = arguments.split()
     while words and subcommands(*command) and re.fullmatch(r"[a-z][a-z-]*", words[0]):
         command.append(words.pop(0))
@@ -33,14 +39,14 @@ def unknown_flags(arguments):
 
 
 @each_page
-def test_omma_has_the_commands_and_flags(page):
+def test_omma_has_the_commands_and_flags(page: Path) -> None:
     for line in code_lines(page):
         for arguments in OMMA.findall(line):
             assert not unknown_flags(arguments), line
 
 
 @each_page
-def test_the_chart_has_the_values(page):
+def test_the_chart_has_the_values(page: Path) -> None:
     # Every Helm value that the page sets must exist in the chart's schema.
     values = json.loads((ROOT / "helm/values.schema.json").read_text())
     # Only Helm's --set flag is checked. Skip `omma` commands, because `omma update` has a flag of the same name.
@@ -54,7 +60,7 @@ def test_the_chart_has_the_values(page):
 
 
 @each_page
-def test_the_repository_has_the_files(page):
+def test_the_repository_has_the_files(page: Path) -> None:
     # Every repository path that the page mentions must exist.
     folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
     paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_.@/-]+", "\n".join(code_lines(page)))
@@ -62,22 +68,24 @@ def test_the_repository_has_the_files(page):
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
-def test_the_generated_file_is_current(file):
+def test_the_generated_file_is_current(file: Path) -> None:
     # Compare lists of lines, because pytest takes minutes to show the difference of two long strings.
     assert file.read_text().splitlines() == FILES[file]().splitlines(), "run scripts/manual/generate"
 
 
 @pytest.mark.parametrize("language", ["go", "ts"])
-def test_first_client_example_is_short(language):
+def test_first_client_example_is_short(language: str) -> None:
     [program] = [block.code for block in blocks(DOCS / "clients/go-and-typescript.md") if block.language == language]
     assert len(program.splitlines()) <= 30
 
 
-def test_result_page_is_one_short_request():
-    [program] = [block.code for block in blocks(DOCS / "guides/product-search.md") if block.directive == "save search.mts"]
+def test_result_page_is_one_short_request() -> None:
+    [program] = [
+        block.code for block in blocks(DOCS / "guides/product-search.md") if block.directive == "save search.mts"
+    ]
     assert len(program.splitlines()) <= 30
     assert program.count("await") == 1
 
 
-def test_every_page_is_in_the_summary():
+def test_every_page_is_in_the_summary() -> None:
     assert not set(DOCS.rglob("*.md")) - {SUMMARY, *chapters()}
