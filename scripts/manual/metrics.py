@@ -15,6 +15,8 @@ TEXT = r'"((?:[^"\\]|\\.)*)"'
 DECLARATION = re.compile(
     rf'\b(counter|gauge|histogram)s?(?:::\w+)?\(\s*"(omma_\w+)",\s*(?:{TEXT}|help)', re.IGNORECASE | re.DOTALL
 )
+# Matches a library's metric that Omma renames. Its help is in the library, so its whole row is written by hand.
+RENAMED = re.compile(r'"process_\w+" => "(omma_process_\w+)"')
 HELP_VARIABLE = re.compile(rf"let help =\s*{TEXT}", re.DOTALL)
 ROW = re.compile(r"^\| `(omma_\w+)` \|[^|]*\|([^|]*)\|[^|]*\|", re.MULTILINE)
 
@@ -33,15 +35,19 @@ def read_metrics() -> dict[str, tuple[str, str]]:
 
 def render_page() -> str:
     metrics = read_metrics()
+    renamed = {name for source in rust_sources().values() for name in RENAMED.findall(source)}
+    declared = metrics.keys() | renamed
     page = PAGE.read_text()
     documented = {name for name, _ in ROW.findall(page)}
-    if documented != metrics.keys():
-        missing = sorted(metrics.keys() - documented)
-        obsolete = sorted(documented - metrics.keys())
+    if documented != declared:
+        missing = sorted(declared - documented)
+        obsolete = sorted(documented - declared)
         sys.exit(f"in {PAGE}, add rows for {missing}, and remove those of {obsolete}")
 
     def render_row(row: re.Match[str]) -> str:
         name, labels = row.groups()
+        if name in renamed:
+            return row[0]
         kind, description = metrics[name]
         return f"| `{name}` | {kind} |{labels}| {description} |"
 
