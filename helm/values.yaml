@@ -368,7 +368,7 @@ networkPolicy:
 
 # Logs and traces.
 telemetry:
-  # Log filter, such as warn,omma_shard=debug. The default logs Omma's messages, but only problems from its libraries.
+  # Log filter, such as warn,omma=debug. The default logs Omma's messages, but only problems from its libraries.
   log: ""
   # Log as JSON, one object per line.
   logJson: true

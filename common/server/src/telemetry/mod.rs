@@ -29,7 +29,7 @@ const OTLP_ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 /// Flags for logs, traces and metrics.
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
-    /// What to log, such as info or omma_shard=debug.
+    /// What to log, such as info or omma=debug.
     #[arg(long, env = "OMMA_LOG", value_name = "FILTER", default_value = DEFAULT_FILTER)]
     pub log: String,
     /// Log as JSON, one object per line.
