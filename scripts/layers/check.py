@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from layers.modules import Code, find_cycles, has_root_glob, read_code
-from layers.rules import Rules, check_dependencies, check_table, check_tree
-from layers.workspace import read_crates, read_tree
+from layers.rules import Rules, check_dependencies, check_forbidden_names, check_table, check_tree
+from layers.workspace import read_crates, read_locked_names, read_tree
 
 RULES = "scripts/layers/rules.toml"
 
@@ -34,6 +34,7 @@ def main(root: Path) -> int:
     crates = sorted(read_crates(root), key=lambda crate: crate.name)
 
     violations = [*check_table(rules, crates), *check_dependencies(rules, crates)]
+    violations += check_forbidden_names(rules, read_locked_names(root))
     for crate in crates:
         targets = [read_code(file) for file in crate.root_files]
         print(f"{count_crate_lines(targets):7,} lines  {crate.name}")

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from layers.workspace import Crate, Dependency
 
 # In `must_not_reach`, this name stands for all format decoders.
-DECODERS = "a format decoder"
+DECODERS = "decoders"
 
 
 @dataclass(frozen=True)
@@ -54,6 +54,13 @@ def check_table(rules: Rules, crates: list[Crate]) -> Iterator[str]:
         for other in sorted(set(used) - above):
             yield f"the row of {name} in may_use names {other}, which has no row above it"
         above.add(name)
+
+
+def check_forbidden_names(rules: Rules, locked_names: set[str]) -> Iterator[str]:
+    """Rejects names that match no package, because a misspelled name would forbid nothing."""
+    for crate, forbidden in rules.must_not_reach.items():
+        for name in sorted(set(forbidden) - locked_names - {DECODERS}):
+            yield f"the row of {crate} in must_not_reach names {name}, which is not in Cargo.lock"
 
 
 def check_dependencies(rules: Rules, crates: list[Crate]) -> Iterator[str]:

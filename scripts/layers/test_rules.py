@@ -5,7 +5,7 @@ import unittest
 from dataclasses import replace
 from pathlib import Path
 
-from layers.rules import Rules, check_dependencies, check_table, check_tree
+from layers.rules import Rules, check_dependencies, check_forbidden_names, check_table, check_tree
 from layers.workspace import Crate, Dependency, parse_metadata, parse_tree
 
 RULES = Rules.from_toml("""
@@ -25,7 +25,7 @@ app = ["engine"]
 app = ["worker"]
 
 [must_not_reach]
-engine = ["ort", "a format decoder"]
+engine = ["ort", "decoders"]
 base = ["ort"]
 """)
 CRATES = [Crate(name, [], []) for name in RULES.may_use]
@@ -48,6 +48,13 @@ class RuleTests(unittest.TestCase):
         rules = replace(RULES, may_use={**RULES.may_use, "base": ["app"]})
         self.assertEqual(
             list(check_table(rules, CRATES)), ["the row of base in may_use names app, which has no row above it"]
+        )
+
+    def test_a_forbidden_name_must_exist(self) -> None:
+        rules = replace(RULES, must_not_reach={"engine": ["decoders", "ort", "orb"]})
+        self.assertEqual(
+            list(check_forbidden_names(rules, {"ort"})),
+            ["the row of engine in must_not_reach names orb, which is not in Cargo.lock"],
         )
 
     def test_a_crate_may_use_only_its_lower_layers(self) -> None:

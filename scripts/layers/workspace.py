@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -50,6 +51,10 @@ def parse_metadata(text: str) -> list[Crate]:
         ]
         crates.append(Crate(package["name"], dependencies, root_files))
     return crates
+
+
+def read_locked_names(root: Path) -> set[str]:
+    return {package["name"] for package in tomllib.loads((root / "Cargo.lock").read_text())["package"]}
 
 
 def read_tree(root: Path, crate: str) -> list[Dependency]:

@@ -1,6 +1,6 @@
 //! Synchronizes a collection with a folder, a bucket, a list of URLs or a camera. This crate implements `omma index`,
 //! and owns the mapping between files and images: their IDs, the sync state, and the way back to an original. It may
-//! use `omma-client`, `omma-common`, `omma-cluster`, `omma-cli-common`, and the media crates other than the worker.
+//! use `omma-client`, `omma-common`, `omma-cluster`, `omma-cli-common`, `omma-media` and `omma-resize`.
 //!
 //! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`].
 //!
