@@ -28,6 +28,7 @@ mod cluster;
 mod config;
 mod data_folder;
 mod error;
+mod expiry;
 mod inference;
 mod jobs;
 mod limiters;
@@ -172,5 +173,9 @@ async fn run_until_shutdown(
 /// Joins or forms the cluster, then runs all background tasks and jobs. Never returns.
 async fn run_in_background(node: Arc<node::Node>) {
     cluster::bootstrap::join_or_form(&node.cluster).await;
-    tokio::join!(node.run_background_tasks(), jobs::run_jobs(&node));
+    tokio::join!(
+        node.run_background_tasks(),
+        jobs::run_jobs(&node),
+        expiry::run(&node.cluster.metadata, &node.replicas, &node.admission),
+    );
 }

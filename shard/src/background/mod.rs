@@ -4,7 +4,6 @@ pub(crate) mod collection_deletion;
 pub(crate) mod digest_comparison;
 pub(crate) mod dropped_fields;
 pub(crate) mod event_retention;
-pub(crate) mod expiry;
 pub(crate) mod outcome_retention;
 pub(crate) mod query_samples;
 pub(crate) mod recall_sampler;

@@ -152,7 +152,7 @@ impl Node {
         blocking_with_permit(permit, work).await
     }
 
-    /// Runs all background tasks except the jobs on collections, such as backfills. Never returns.
+    /// Runs all background tasks except the jobs on collections, and expiry, which waits for them. Never returns.
     pub(crate) async fn run_background_tasks(&self) {
         let metadata = &self.cluster.metadata;
         let accounts = &self.admission.accounts;
@@ -178,7 +178,6 @@ impl Node {
             background::digest_comparison::run(&self.cluster, &self.admission, &self.divergence),
             background::dropped_fields::run(metadata, &self.replicas),
             background::event_retention::run(metadata, &self.replicas, &self.upserter.subscriptions),
-            background::expiry::run(metadata, &self.replicas, &self.admission),
             background::query_samples::run(&self.config, &self.models),
             background::outcome_retention::expire_request_outcomes(&self.replicas, retry_window),
             background::tenant_usage::run(&self.cluster, accounts),
