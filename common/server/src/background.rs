@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::CollectionUid;
 use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 
@@ -104,9 +105,9 @@ impl BackgroundBudget {
         }
     }
 
-    /// Schedules a write of `count` records to the collection with the UID `collection`, and returns how long the
-    /// caller must delay it: at most `max_delay`.
-    pub fn reserve_write(&self, collection: u64, count: usize, max_delay: Duration) -> Duration {
+    /// Schedules a write of `count` records to `collection`, and returns how long the caller must delay it: at most
+    /// `max_delay`.
+    pub fn reserve_write(&self, collection: CollectionUid, count: usize, max_delay: Duration) -> Duration {
         if !self.has_searched_within(SEARCH_PERIOD) {
             return Duration::ZERO;
         }
@@ -183,7 +184,7 @@ mod tests {
     fn a_search_slows_down_only_its_own_node_and_only_for_a_while() {
         let [searched, other] = [1, 1].map(BackgroundBudget::new);
         let is_slowed = |budget: &BackgroundBudget| {
-            let delays = [0; 2].map(|_| budget.reserve_write(1, 1_000_000, MAX_PAUSE));
+            let delays = [0; 2].map(|_| budget.reserve_write(CollectionUid(1), 1_000_000, MAX_PAUSE));
             delays[1] == MAX_PAUSE
         };
 
