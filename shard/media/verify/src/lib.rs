@@ -1,5 +1,5 @@
 //! Geometric verification of two thumbnails: are they the same image, is one a part of the other, or are they
-//! different shots of the same scene?
+//! different shots of the same scene? Of Omma's crates, it may only use `omma-media`, which has its result types.
 //!
 //! [`compare`] works in three steps:
 //!
