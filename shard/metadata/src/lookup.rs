@@ -45,7 +45,8 @@ pub(crate) fn stored_entries(metadata: &Metadata) -> impl Iterator<Item = &Colle
     metadata.collections.iter().chain(deleted_entries)
 }
 
-/// Returns the collections of [`stored_entries`]. All of them use memory, disk space, models and weights.
+/// Returns the live collections, and then the deleted ones that still have data in the shard groups.
+/// All of them use memory, disk space, models and weights.
 pub fn stored_collections(metadata: &Metadata) -> impl Iterator<Item = &Collection> {
     stored_entries(metadata).flat_map(|entry| &entry.collection)
 }

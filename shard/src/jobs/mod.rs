@@ -52,7 +52,6 @@ pub(crate) use self::later_writes::{announce, order_deletion, order_duplicate_ch
 pub(crate) use self::pending_updates::PendingUpdates;
 use self::permits::StepPermits;
 pub(crate) use self::preview::JobPreview;
-use crate::sources::duplicates::skipped;
 use omma_cluster::slot::slot_set;
 use omma_metadata::feature_level::is_upgraded;
 use omma_metadata::jobs::{GROUPING_STAGE, finds_duplicates};
@@ -63,6 +62,7 @@ use self::report::Reporter;
 use self::stall::{StallTracker, StepError};
 use crate::node::Node;
 use crate::replicas::LocalReplica;
+use crate::sources::duplicates::skipped;
 
 /// How long a step should take. Progress reports, pauses and cancellations take effect only between steps.
 const TARGET_STEP_DURATION: Duration = Duration::from_secs(2);

@@ -55,7 +55,7 @@ mod tests {
             assert!((20..30).contains(&flood_lines), "{flood_lines}");
 
             for n in 0..100 {
-                tracing::warn!(target: "omma_shard::group", n, "from Omma");
+                tracing::warn!(target: "omma_raft::group", n, "from Omma");
             }
             for n in 0..100 {
                 tracing::info!(target: "openraft", n, "enabled explicitly");

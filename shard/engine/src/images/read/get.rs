@@ -38,7 +38,7 @@ impl ImageState {
 
 impl ReadSnapshot {
     /// Reads an image like [`ImageState::get`], but also returns `None` if it has expired. See
-    /// [`ReadSnapshot::read_image`] for `sender_schema`.
+    /// `ReadSnapshot::read_image` for `sender_schema`.
     ///
     /// # Errors
     /// Fails like [`ImageState::get`].

@@ -32,7 +32,7 @@ pub struct SkipCriteria {
 impl ImageState {
     /// Lists images like [`ImageState::list`], but only those that a job has skipped up to its `cursor`.
     ///
-    /// If [`MAX_SCANNED_IMAGES`] is reached before the page is full, a placeholder entry is appended. It has no image,
+    /// If `MAX_SCANNED_IMAGES` is reached before the page is full, a placeholder entry is appended. It has no image,
     /// and only carries the sort key at which the next page starts.
     ///
     /// # Errors
