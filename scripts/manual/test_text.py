@@ -2,6 +2,7 @@
 
 import json
 import re
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -85,6 +86,18 @@ def test_result_page_is_one_short_request() -> None:
     ]
     assert len(program.splitlines()) <= 30
     assert program.count("await") == 1
+
+
+def test_the_code_map_has_the_dependency_rules() -> None:
+    rules = tomllib.loads((ROOT / "scripts/layers/rules.toml").read_text())["may_use"]
+    # The map describes the tests' crates and the servers' executables in prose.
+    expected = {name: set(used) for name, used in rules.items() if not re.search(r"test|features|-bin$", name)}
+
+    def crates(cell: str) -> set[str]:
+        return {f"omma-{name}" for name in re.findall(r"[a-z-]+", cell)}
+
+    rows = re.findall(r"(?m)^\| `[^|]+\|([a-z, -]+)\|[^|\n]+\|([a-z, -]+)\|$", (ROOT / "ARCHITECTURE.md").read_text())
+    assert {name: crates(used) for names, used in rows for name in crates(names)} == expected
 
 
 def test_every_page_is_in_the_summary() -> None:
