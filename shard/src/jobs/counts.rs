@@ -1,4 +1,4 @@
-//! Carries the counts of jobs from the state of the shard groups (`images/store/job_counts.rs`) to the metadata.
+//! Carries the counts of jobs from the shard groups' state (the engine's `images/apply/jobs.rs`) to the metadata.
 
 use std::time::Duration;
 

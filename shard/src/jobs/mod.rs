@@ -2,7 +2,7 @@
 //! new field for the existing images.
 //!
 //! The leader of each shard group processes the group's images in short steps, and reports each step to the metadata
-//! group (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
+//! group (`omma_metadata::jobs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
 //! Work on an image has three possible outcomes. On success, the job's cursor advances past the image. After a
 //! temporary failure, the cursor stays, and the `stall` module decides how long the job retries. An image that cannot
