@@ -56,5 +56,5 @@ async fn credentials_that_a_route_supplies_are_checked() {
 #[test]
 #[should_panic(expected = "no public RPC takes")]
 fn a_route_needs_an_rpc_of_the_table() {
-    ExtraRoute::get::<pb::Image, pb::Image>(SPEC, |_, _| unreachable!());
+    ExtraRoute::get::<pb::GetImageRequest, pb::Image>(SPEC, |_, _| unreachable!());
 }
