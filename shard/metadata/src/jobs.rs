@@ -69,13 +69,14 @@ fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRe
 /// # Errors
 /// Fails if the filter has no condition, or if the collection does not exist.
 pub(crate) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> CommandResult {
+    let uid = start.uid();
     // A filter without a condition would match all images.
     let filter = start
         .filter
         .filter(|filter| filter.condition.is_some())
         .ok_or(MetadataRejection::Invalid)?;
     let work = Work::DeleteMatching(filter.encode_to_vec().into());
-    start_by_filter(metadata, start.uid(), work, start.time)
+    start_by_filter(metadata, uid, work, start.time)
 }
 
 /// Queues a job that updates the images matching a filter.
@@ -83,8 +84,9 @@ pub(crate) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> C
 /// # Errors
 /// Fails if the collection does not exist.
 pub(crate) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> CommandResult {
+    let uid = start.uid();
     let work = Work::UpdateMatching(start.update);
-    start_by_filter(metadata, start.uid(), work, start.time)
+    start_by_filter(metadata, uid, work, start.time)
 }
 
 fn start_by_filter(metadata: &mut Metadata, uid: CollectionUid, work: Work, time: Option<Timestamp>) -> CommandResult {

@@ -1,4 +1,4 @@
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::CollectionUid;
 use omma_common::filter;
 use omma_proto::v1::{JobState, Model, VectorSpace, Weights};
 use omma_proto_internal::v1::{StartDeletion, SubscriptionEntry};

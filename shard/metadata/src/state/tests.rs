@@ -1,4 +1,3 @@
-use omma_cluster::uid::HasUid;
 use omma_common::filter;
 use omma_proto::v1::Subscription;
 use omma_proto_internal::v1::{
@@ -116,7 +115,7 @@ fn names_are_unique_and_uids_are_never_reused() {
     );
 
     let remove = |collection_uid| RemoveCollection {
-        collection_uid: collection_uid.0,
+        collection_uid,
         last_group_id: 1,
     };
     run(&mut metadata, 9, Command::RemoveCollection(remove(1)));

@@ -40,7 +40,7 @@ fn empty() -> (tempfile::TempDir, Arc<ReplicaData>) {
 fn upsert(request_id: &str, ids: &[&str], x: f32) -> Bytes {
     encode(
         request_id,
-        1,
+        UID,
         upsert_in(one_vector(2), ids.iter().map(|id| embedded(id, &[x, 0.0])).collect()),
     )
 }
@@ -54,7 +54,7 @@ fn upsert_image(mode: UpsertMode, x: f32, thumbnail: &'static str) -> Bytes {
     };
     encode(
         "",
-        1,
+        UID,
         upsert_in(one_vector(2), vec![with_value(record, THUMBNAIL, thumbnail)]),
     )
 }
@@ -101,7 +101,7 @@ fn upserts_are_created_updated_or_unchanged() {
         [WriteEffect::Updated]
     );
     assert_eq!(run(&mut changes, 4, &delete(&["a", "x"])).deleted_count, 1);
-    assert_eq!(changes.collections[&1].image_count, 1);
+    assert_eq!(changes.collections[&UID].image_count, 1);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_same_content_replaces_an_image_only_when_reencoding() {
         (keys::log_index_of(doc), &values[&FIRST]),
         (LogIndex(3), &embedding_value(&[-1.0, 0.0]))
     );
-    assert_eq!(changes.collections[&1].image_count, 1);
+    assert_eq!(changes.collections[&UID].image_count, 1);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn an_update_of_attributes_touches_no_vector_index() {
 
         run(&mut changes, index, &encode("", UID, Command::Upsert(upsert)));
 
-        assert!(matches!(changes.index_changes[&1][..], [IndexChange::Update { .. }]));
+        assert!(matches!(changes.index_changes[&UID][..], [IndexChange::Update { .. }]));
         assert_eq!(changes.staged.batch.len(), staged_keys + 1);
         let mut after = stored(&mut changes, id);
         assert!(after.values.remove(&ATTRIBUTES).is_some() && after.versions.remove(&ATTRIBUTES).is_some());
@@ -203,7 +203,7 @@ fn a_retry_has_no_second_effect() {
     let first = run(&mut changes, 1, &upsert("r", &["a"], 1.0));
     run(&mut changes, 2, &delete(&["a"]));
     assert_eq!(run(&mut changes, 3, &upsert("r", &["a"], 1.0)), first);
-    assert_eq!(changes.collections[&1].image_count, 0);
+    assert_eq!(changes.collections[&UID].image_count, 0);
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_request_id_cannot_be_reused_for_a_different_request() {
             ImageRejection::RequestIdReused
         );
     }
-    assert_eq!(changes.collections[&1].image_count, 1);
+    assert_eq!(changes.collections[&UID].image_count, 1);
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn replaying_the_log_is_idempotent() {
         run(&mut changes, index, command);
     }
     let before = (
-        changes.collections[&1].clone(),
+        changes.collections[&UID].clone(),
         stored(&mut changes, "a"),
         stored(&mut changes, "b"),
     );
@@ -252,7 +252,7 @@ fn replaying_the_log_is_idempotent() {
     }
     assert_eq!(
         (
-            changes.collections[&1].clone(),
+            changes.collections[&UID].clone(),
             stored(&mut changes, "a"),
             stored(&mut changes, "b")
         ),
@@ -303,7 +303,7 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         version: 1,
         bytes: Bytes::from_static(&[0xff]),
     };
-    index_changes.entry(1).or_default().push(IndexChange::AddEmbeddings {
+    index_changes.entry(UID).or_default().push(IndexChange::AddEmbeddings {
         field: FIRST,
         doc: 1,
         value,

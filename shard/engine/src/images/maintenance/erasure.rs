@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::MaintenanceContext;
 use omma_raft::disk_space::DiskFull;
@@ -137,7 +137,7 @@ pub(super) fn prepare(replica: &Arc<Replica>, state: &mut MaintenanceState) -> P
     for collection in data.collections.all_indexes() {
         let vectors = collection.vectors.read().clone();
         for (field, vector_index) in &vectors {
-            erase_embeddings(replica, &data, collection.uid(), *field, vector_index, state)?;
+            erase_embeddings(replica, &data, collection.uid, *field, vector_index, state)?;
         }
         replace_checkpoint(replica, &data, &collection, state)?;
     }

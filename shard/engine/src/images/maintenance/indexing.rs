@@ -9,7 +9,7 @@ use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::{MaintenanceContext, attributes};
 use omma_raft::LogIndex;
@@ -67,7 +67,7 @@ pub(super) fn index_pending(data: &ReplicaData, collection: &Indexes) -> Result<
     let vectors = collection.vectors.read().clone();
     let mut has_backlog = false;
     for (field, vector_index) in &vectors {
-        has_backlog |= with_context(data, collection.uid(), *field, vector_index, |context| {
+        has_backlog |= with_context(data, collection.uid, *field, vector_index, |context| {
             vector_index.index.index_pending(context, BATCH_SIZE)
         })?;
     }
@@ -125,7 +125,7 @@ fn index_next_batches(data: &ReplicaData, should_continue: &dyn Fn() -> bool) {
         collection.try_apply_deferred_index_updates(data.applied_index())?;
         let vectors = collection.vectors.read().clone();
         for (field, vector_index) in &vectors {
-            let _ = with_context(data, collection.uid(), *field, vector_index, |context| {
+            let _ = with_context(data, collection.uid, *field, vector_index, |context| {
                 merge_small_segments(data, vector_index, context, should_continue)
             });
         }
@@ -179,7 +179,7 @@ pub(super) fn discount_checkpoint(data: &ReplicaData, collection: &Indexes, coun
 /// Removes the checkpoint of a collection, and the table entries that only a restart from it needs.
 pub(super) fn remove_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     // Delete the change lists last: a restart needs them for as long as the old checkpoint exists.
-    checkpoint::remove(&data.checkpoint_dir, collection.uid())?;
+    checkpoint::remove(&data.checkpoint_dir, collection.uid)?;
     *collection.checkpoint_extent.lock() = checkpoint::CheckpointExtent::default();
     ObsoleteEntries::find(data, collection)?.delete(data, collection)
 }
@@ -190,7 +190,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     // Collect the obsolete entries before the indexes are exported. The entries of changes that happen during the
     // export then stay in the table, and a restart replays them.
     let obsolete = ObsoleteEntries::find(data, collection)?;
-    let Some(stored_collection) = data.collections.get(collection.uid()) else {
+    let Some(stored_collection) = data.collections.get(collection.uid) else {
         return Ok(());
     };
 
@@ -241,7 +241,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     obsolete.delete(data, collection)?;
     tracing::info!(
         group = replica.group,
-        collection_uid = collection.uid,
+        collection_uid = collection.uid.0,
         images = extent.embedding_count,
         memory = collection.memory_bytes(),
         took = ?started.elapsed(),
@@ -281,7 +281,7 @@ impl ObsoleteEntries {
         let change_count = collection.changes_since_checkpoint.load(Ordering::Relaxed);
         drop(apply_lock);
 
-        let uid = collection.uid();
+        let uid = collection.uid;
         let vectors = collection.vectors.read().clone();
         let change_lists =
             table.range(keys::changed_documents(uid, LogIndex::ZERO)..=keys::changed_documents(uid, LogIndex::MAX));

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::CollectionUid;
 use omma_common::ids::GroupId;
 use omma_index::{LiveIndex, MaintenanceContext, attributes};
 use omma_raft::LogIndex;
@@ -264,7 +264,7 @@ fn maintain_collection(
         // The failure is only logged, so that new images continue to be indexed.
         Err(error) => {
             state.next_optimization_check = Instant::now() + RETRY_WAIT;
-            let collection_uid = collection.uid;
+            let collection_uid = collection.uid.0;
             tracing::error!(group = replica.group, collection_uid, %error, "cannot update an index; trying again");
             Ok(has_backlog)
         }
@@ -310,7 +310,7 @@ fn optimize_index(
     context: &MaintenanceContext<StateError>,
     state: &mut MaintenanceState,
 ) -> Result<bool, StateError> {
-    let uid = collection.uid();
+    let uid = collection.uid;
     let index = &vector_index.index;
     let memory = &data.config.memory;
 
@@ -415,10 +415,10 @@ fn optimize_and_checkpoint(
     let mut has_more_work = has_backlog;
     for (field, vector_index) in &vectors {
         // One merge often makes the next one due.
-        has_more_work |= indexing::with_context(data, collection.uid(), *field, vector_index, |context| {
+        has_more_work |= indexing::with_context(data, collection.uid, *field, vector_index, |context| {
             optimize_index(replica, data, collection, vector_index, context, state)
         })?;
-        if !state.should_continue(replica, data, collection.uid(), vector_index) {
+        if !state.should_continue(replica, data, collection.uid, vector_index) {
             return Ok(has_more_work);
         }
     }

@@ -175,7 +175,8 @@ impl ImageState {
         collections.sort_by_key(|collection| collection.uid());
 
         for collection in collections {
-            let first_position = if collection.uid() == after_uid {
+            let uid = collection.uid();
+            let first_position = if uid == after_uid {
                 EventPosition {
                     key: after_position.key.saturating_add(1),
                     ..after_position
@@ -183,20 +184,15 @@ impl ImageState {
             } else {
                 EventPosition::default()
             };
-            let events = events_between(
-                &data.table.snapshot_view(),
-                collection.uid(),
-                first_position,
-                MAX_EVENT_POSITION,
-            )
-            .take(MAX_RECORDS_PER_COMMAND);
+            let events = events_between(&data.table.snapshot_view(), uid, first_position, MAX_EVENT_POSITION)
+                .take(MAX_RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
                 let batch = ImportEvents {
                     schema: collection.schema,
                     events,
                 };
-                return Ok(Some((collection.uid(), batch)));
+                return Ok(Some((uid, batch)));
             }
         }
         Ok(None)

@@ -40,25 +40,18 @@ fn stored_size(event: &StoredEvent) -> u64 {
 /// Adds an event or a log head to `batch`, and updates the size and digest of `collection`. The position must be
 /// unused.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
-    batch.insert(
-        keys::event(collection.uid(), event_position(event)),
-        message_with_checksum(event),
-    );
+    let uid = collection.uid();
+    batch.insert(keys::event(uid, event_position(event)), message_with_checksum(event));
     collection.event_bytes += stored_size(event);
-    digest::add(
-        &mut collection.events_digest,
-        digest::hash_event(collection.uid(), event),
-    );
+    digest::add(&mut collection.events_digest, digest::hash_event(uid, event));
 }
 
 /// Removes an event or a log head in `batch`, and updates the size and digest of `collection`.
 pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
-    batch.remove(keys::event(collection.uid(), event_position(event)));
+    let uid = collection.uid();
+    batch.remove(keys::event(uid, event_position(event)));
     collection.event_bytes = collection.event_bytes.saturating_sub(stored_size(event));
-    digest::add(
-        &mut collection.events_digest,
-        -digest::hash_event(collection.uid(), event),
-    );
+    digest::add(&mut collection.events_digest, -digest::hash_event(uid, event));
 }
 
 /// Reads the event or log head at `position`.

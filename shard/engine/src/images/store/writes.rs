@@ -28,16 +28,11 @@ pub(in crate::images) fn write_record(
     doc: DocId,
     record: &StoredRecord,
 ) {
-    batch.insert(
-        keys::id(collection.uid(), &record.id),
-        with_checksum(&doc.to_be_bytes()),
-    );
-    batch.insert(keys::record(collection.uid(), doc), message_with_checksum(record));
+    let uid = collection.uid();
+    batch.insert(keys::id(uid, &record.id), with_checksum(&doc.to_be_bytes()));
+    batch.insert(keys::record(uid, doc), message_with_checksum(record));
     collection.image_count += 1;
-    digest::add(
-        &mut collection.digest,
-        digest::hash_record(collection.uid(), doc, record),
-    );
+    digest::add(&mut collection.digest, digest::hash_record(uid, doc, record));
 }
 
 /// Removes a record and its image ID entry in `batch`. The document's values must be removed separately.
@@ -47,13 +42,11 @@ pub(in crate::images) fn remove_record(
     doc: DocId,
     record: &StoredRecord,
 ) {
-    batch.remove(keys::id(collection.uid(), &record.id));
-    batch.remove(keys::record(collection.uid(), doc));
+    let uid = collection.uid();
+    batch.remove(keys::id(uid, &record.id));
+    batch.remove(keys::record(uid, doc));
     collection.image_count = collection.image_count.saturating_sub(1);
-    digest::add(
-        &mut collection.digest,
-        -digest::hash_record(collection.uid(), doc, record),
-    );
+    digest::add(&mut collection.digest, -digest::hash_record(uid, doc, record));
 }
 
 /// Adds a field value to `batch`. The document must not already have a value for this field.
@@ -104,11 +97,12 @@ pub(in crate::images) fn remove_value(
     doc: DocId,
     value: &StoredValue,
 ) {
-    batch.remove(keys::value(collection.uid(), field, doc));
+    let uid = collection.uid();
+    batch.remove(keys::value(uid, field, doc));
     if has_vector_index(collection, field) {
-        batch.insert(keys::tombstone(collection.uid(), field, value.version), []);
+        batch.insert(keys::tombstone(uid, field, value.version), []);
         if value.version != doc {
-            batch.remove(keys::later_version(collection.uid(), field, value.version));
+            batch.remove(keys::later_version(uid, field, value.version));
         }
     }
 

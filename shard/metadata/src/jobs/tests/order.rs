@@ -2,7 +2,7 @@
 //!
 //! *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::HasUid;
 use omma_proto_internal::v1::{CompleteDuplicates, StartDuplicates};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
