@@ -33,14 +33,19 @@ const TIMEOUT: Duration = Duration::from_secs(3600);
 /// The reason why a replica cannot be erased now.
 #[derive(Debug, thiserror::Error)]
 pub enum ErasureError {
+    /// The state that was being erased is gone.
     #[error("the replica has stopped, or has installed a snapshot")]
     Interrupted,
+    /// Something still uses the old data.
     #[error("a read or a rebuild has been running for too long")]
     Timeout,
+    /// A vector index cannot be rebuilt.
     #[error("there is too little memory to rebuild a vector index: {0}")]
     Memory(String),
+    /// The table cannot be rewritten.
     #[error("there is too little disk space for a copy of the replica: {0}")]
     Disk(#[from] DiskFull),
+    /// Reading or writing the state failed.
     #[error(transparent)]
     State(#[from] StateError),
 }
