@@ -5,7 +5,6 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
-use omma_cluster::uid::HasUid;
 use rustix::fs::Mode;
 
 /// The permission bits of the group and of other users.

@@ -30,7 +30,7 @@ mod write_result;
 
 use std::sync::Arc;
 
-use omma_cluster::uid::{CollectionUid, HasUid};
+use omma_cluster::uid::CollectionUid;
 use omma_common::deadline::Deadline;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::shutdown::Shutdown;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_cluster::tenant;
-use omma_cluster::uid::HasUid;
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_engine::images::ImageState;
 use omma_metadata::lookup::stored_collections;
 use omma_proto_internal::v1::Metadata;
@@ -28,7 +28,7 @@ const SLEEP_RATIO: u32 = 50;
 pub(crate) fn bytes_by_tenant<'a>(
     metadata: &'a Metadata,
     replicas: &[LocalReplica],
-    collection_bytes: fn(&ImageState, u64) -> u64,
+    collection_bytes: fn(&ImageState, CollectionUid) -> u64,
 ) -> BTreeMap<&'a str, u64> {
     let mut sums = BTreeMap::new();
     for collection in stored_collections(metadata) {

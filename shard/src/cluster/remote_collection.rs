@@ -22,7 +22,6 @@ use omma_proto_internal::v1::{
     GetImagesRequest, Group, GroupHit, GroupImage, GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse,
     Metadata, SearchGroupRequest,
 };
-use omma_server::threads::blocking;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 

@@ -43,6 +43,7 @@ use crate::metrics::{COMPARED_VECTORS, RESCORED_IMAGES};
 /// The parameters of a search that are not part of the query itself.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SearchOptions<'a> {
+    /// The collection to search.
     pub uid: CollectionUid,
     /// Restricts the search to the images in these hash slots. The caller searches the other slots in other shard
     /// groups. `None` means all slots that this group serves.
