@@ -276,7 +276,7 @@ pub fn init_telemetry(service: &'static str, args: &TelemetryArgs) -> Result<Tel
     args.init(service).map_err(|error| CliError::Usage(error.to_string()))
 }
 
-/// Serves metrics and health probes at `address`, until the returned guard is dropped.
+/// Serves metrics and health probes until the returned guard is dropped. Returns `None` if `address` is "off".
 ///
 /// # Errors
 /// Fails if the address cannot be bound.
@@ -284,7 +284,7 @@ pub fn serve_admin<'a>(
     address: &'a str,
     probes: Vec<Probes>,
     telemetry: &'a TelemetryArgs,
-) -> LocalBoxFuture<'a, Result<Admin, CliError>> {
+) -> LocalBoxFuture<'a, Result<Option<Admin>, CliError>> {
     Box::pin(async move {
         let admin = Admin::serve(address, probes, telemetry.metrics_names).await;
         admin.map_err(|error| CliError::Usage(error.to_string()))

@@ -15,7 +15,7 @@ mod selection;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use futures::future::LocalBoxFuture;
+use futures::future::BoxFuture;
 use indicatif::ProgressBar;
 use omma_cli_common::http_client::{HttpClient, Settings, without_password};
 use omma_cli_common::text::format_thousands;
@@ -90,11 +90,7 @@ impl<'a> Repository<'a> {
     ///
     /// # Errors
     /// Fails if the model is unsupported, or if a file cannot be downloaded, verified or written.
-    pub fn fetch<'b>(
-        &'b self,
-        revision: &'b str,
-        folder: &'b Path,
-    ) -> LocalBoxFuture<'b, Result<DownloadRecord, CliError>> {
+    pub fn fetch<'b>(&'b self, revision: &'b str, folder: &'b Path) -> BoxFuture<'b, Result<DownloadRecord, CliError>> {
         Box::pin(async move {
             // Resolve the revision first, so that all files come from the same commit even if the branch moves.
             let commit = self.resolve_commit(revision).await?;
