@@ -19,8 +19,7 @@ use omma_nodes::scatter::skipped_groups::SkippedGroups;
 use omma_proto::RpcStatus;
 use omma_server::fair::QuotaGuard;
 use omma_server::serve::ConnectInfo;
-use omma_validate::DECLARED_TYPE_KEY;
-use omma_validate::Limits;
+use omma_validate::{DECLARED_TYPE_KEY, Limits};
 use prost::Message;
 use tonic::Request;
 

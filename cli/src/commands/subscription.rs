@@ -10,8 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use omma_cli_common::flags::parse_timeout;
-use omma_cli_common::flags::{CollectionArg, RequiredCollectionArg};
+use omma_cli_common::flags::{CollectionArg, RequiredCollectionArg, parse_timeout};
 use omma_cli_common::text::{duration_from_proto, format_retention};
 use omma_client::filter;
 use omma_client::proto::filter::Condition;

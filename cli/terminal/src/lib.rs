@@ -7,6 +7,7 @@ pub mod args;
 mod context;
 pub mod duplicates;
 pub mod exit;
+mod index_events;
 pub mod job_progress;
 pub mod json;
 pub mod output;

@@ -12,8 +12,7 @@ use omma_common::vector;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 use omma_validate as validate;
-use omma_validate::Limits;
-use omma_validate::QueryTarget;
+use omma_validate::{Limits, QueryTarget};
 
 use super::MAX_CONCURRENT_ENCODINGS;
 use super::encode::QueryEncoder;

@@ -12,8 +12,7 @@ use omma_nodes::cluster_map::Collection;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeDeclaration, AttributeValue};
 
-use super::DECLARED_TYPE_KEY;
-use super::{NamedLimit, check_entry_count, check_limit};
+use super::{DECLARED_TYPE_KEY, NamedLimit, check_entry_count, check_limit};
 use crate::Limits;
 
 /// Checks the attributes that a client sets in an upsert or an update, and converts them to their declared types.

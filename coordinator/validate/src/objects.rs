@@ -1,9 +1,8 @@
 //! Validates everything that concerns object detection: new fields, queries, and restored values.
 
 use bytes::Bytes;
-use omma_cluster::schema::FieldView;
-use omma_cluster::schema::objects;
 use omma_cluster::schema::values::Values;
+use omma_cluster::schema::{FieldView, objects};
 use omma_common::boxes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_OBJECT_LABELS, MAX_OBJECTS, MAX_QUERY_OBJECTS};

@@ -16,8 +16,7 @@
 use omma_cluster::schema::{FieldView, Schema};
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
-use omma_common::source;
-use omma_common::vector;
+use omma_common::{source, vector};
 use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
 
 use super::{NamedLimit, bytes_at_most, check_limit, min_score};

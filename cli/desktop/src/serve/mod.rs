@@ -15,8 +15,7 @@ use std::time::Duration;
 
 pub use args::ServeArgs;
 use folder::ServedFolder;
-use futures::future::LocalBoxFuture;
-use futures::future::OptionFuture;
+use futures::future::{LocalBoxFuture, OptionFuture};
 use omma_common::shutdown::{self, Shutdown};
 use omma_desktop_routes::Activities;
 use omma_models::fetch::fetch_missing;

@@ -1,29 +1,16 @@
-//! `omma index`: indexes image files with the `omma-sync` crate, and prints the events that it reports.
+//! Prints the events that `omma-sync` reports while it indexes files.
 
 mod report;
 
 use std::error::Error;
 use std::io::{IsTerminal, Write};
-use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use omma_cli_common::text::{format_count, format_duration, format_thousands, sanitize_for_terminal};
-use omma_common::shutdown::Shutdown;
-use omma_sync::{Event, FrameCounts, Observer, Options};
-use omma_terminal::Context;
-use omma_terminal::exit::CliError;
-use omma_terminal::output::{Output, print_note};
-use omma_terminal::progress;
+use omma_sync::{Event, FrameCounts, Observer};
 
-pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliError> {
-    Ok(omma_sync::run(
-        &options,
-        context.client_builder(),
-        Arc::new(context.output),
-        Box::new(Shutdown::on_signals),
-    )
-    .await?)
-}
+use crate::output::{Output, print_note};
+use crate::progress;
 
 impl Observer for Output {
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {

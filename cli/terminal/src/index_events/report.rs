@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, HashMap};
 use omma_cli_common::text::{format_count, format_duration, format_retention, format_thousands};
 use omma_common::limits::MISSING_IMAGE_RETENTION;
 use omma_sync::{ContainerKind, CountWithExample, Failure, NotPrunedReason, PassResults, SkipReason};
-use omma_terminal::exit::CliError;
-use omma_terminal::json;
-use omma_terminal::output::Output;
 use serde_json::{Value, json};
+
+use crate::exit::CliError;
+use crate::json;
+use crate::output::Output;
 
 /// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
 const MAX_FAILURE_REASONS: usize = 20;
