@@ -31,8 +31,6 @@ use omma_terminal::progress;
 use omma_terminal::table::{Column, Table};
 use serde_json::{Value, json};
 
-use super::display;
-
 /// The maximum number of files to list before the confirmation prompt.
 const MAX_LISTED_FILES: usize = 20;
 
