@@ -29,6 +29,7 @@ RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry,sharing
     && install -D -t /out target/release/omma target/release/omma-shard target/release/omma-coordinator
 # This mount must not be locked: Buildah 1.28 does not release all locks of the previous step, and would wait forever.
 RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry \
+    --mount=type=cache,id=omma-tools,target=/src/target/tools \
     scripts/sbom > /out/sbom.cdx.json \
     && scripts/sbom --licenses > /out/LICENSE-THIRD-PARTY
 

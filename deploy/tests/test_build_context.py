@@ -96,7 +96,9 @@ def test_cargo_finds_every_target_of_the_workspace(context):
     assert cargo_targets(context) == cargo_targets(ROOT)
 
 
-def test_the_bill_of_materials_can_be_generated(context):
+def test_the_bill_of_materials_can_be_generated(context, monkeypatch):
+    # Use the cached cargo-cyclonedx, instead of compiling it for each run.
+    monkeypatch.setenv("TOOLS", os.environ.get("TOOLS", str(ROOT / "target/tools")))
     components = json.loads(run(context / "scripts/sbom", cwd=context))["components"]
     assert {"omma-cli", "omma-shard", "omma-coordinator", "onnxruntime"} <= {component["name"] for component in components}
     assert "The built-in model" in run(context / "scripts/sbom", "--licenses", cwd=context)
