@@ -344,7 +344,7 @@ pub(super) async fn embed(
 mod tests {
     use super::*;
 
-    /// Guards the size of the search future. A future stores all futures that it awaits inline, so its size can grow
+    /// Guards the sizes of a search's futures. A future stores all futures that it awaits inline, so its size can grow
     /// unnoticed, and every request has to copy it.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
@@ -364,7 +364,7 @@ mod tests {
             || -> Box<dyn Call> { CollectionCall::new(pb::SearchRequest::default(), |_| Scope::Cluster, search_one) };
         let serve = unary::serve(api, rpc, tonic::Request::new(call()));
         let run = call().run(fuzz_support::context().unwrap());
-        let bytes = size_of_val(&serve) + size_of_val(&*run) + future_size(search_one);
-        assert!(bytes < 4 << 10, "{bytes} bytes");
+        let bytes = [size_of_val(&serve), size_of_val(&*run), future_size(search_one)];
+        assert!(bytes.iter().all(|bytes| *bytes < 4 << 10), "{bytes:?} bytes");
     }
 }

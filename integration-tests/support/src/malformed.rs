@@ -7,14 +7,13 @@ use std::io;
 use crate::repository;
 
 /// Small valid files from the repository, for the formats that are too complex to write here.
-const SAMPLES: [&str; 14] = [
+const SAMPLES: [&str; 13] = [
     "integration-tests/fuzz/corpus/image/animated.webp",
     "integration-tests/fuzz/corpus/image/cmyk.jpg",
     "integration-tests/fuzz/corpus/image/lossless.webp",
     "integration-tests/fuzz/corpus/image/lossy.webp",
     "integration-tests/fuzz/corpus/image/lzw_rgba.tif",
     "integration-tests/fuzz/corpus/image/palette.tif",
-    "integration-tests/fuzz/corpus/image/raw.nef",
     "integration-tests/fuzz/corpus/reduced_jpeg/gray.jpg",
     "integration-tests/fuzz/corpus/reduced_jpeg/progressive_422.jpg",
     "integration-tests/fuzz/corpus/reduced_jpeg/restarts_444.jpg",
@@ -24,6 +23,8 @@ const SAMPLES: [&str; 14] = [
     BASELINE_JPEG,
 ];
 const BASELINE_JPEG: &str = "integration-tests/fuzz/corpus/reduced_jpeg/baseline_420.jpg";
+/// A camera raw file that has no preview to decode.
+const RAW_FILE: &str = "integration-tests/fuzz/corpus/image/raw.nef";
 
 /// The number of truncated copies of each intact file.
 const TRUNCATIONS: usize = 12;
@@ -113,6 +114,11 @@ fn intact_files() -> io::Result<Vec<TestFile>> {
         TestFile::new("noise.png", png::noise_image(24, 18), Expected::Accepted),
         TestFile::new("frames.gif", gif(16, 8), Expected::Accepted),
         TestFile::new("noise.bmp", bmp(16, &noise(2, 3 * 16 * 16)), Expected::Accepted),
+        TestFile::new(
+            "raw.nef",
+            std::fs::read(repository().join(RAW_FILE))?,
+            Expected::Rejected,
+        ),
     ];
     for path in SAMPLES {
         let name = path.rsplit('/').next().unwrap_or(path);

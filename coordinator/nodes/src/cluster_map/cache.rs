@@ -217,7 +217,7 @@ impl ClusterCache {
         if let Some(map) = self.cached_map() {
             return Ok(map);
         }
-        self.refresh().await;
+        Box::pin(self.refresh()).await;
         self.cached_map().ok_or_else(|| {
             let message = format!(
                 "none of the shard nodes {} has sent a cluster map yet",
@@ -261,7 +261,7 @@ impl ClusterCache {
         if let Some(collection) = find(&*self.map().await?) {
             return Ok(Arc::clone(collection));
         }
-        find(&*self.fresh_map(deadline).await?)
+        find(&*Box::pin(self.fresh_map(deadline)).await?)
             .cloned()
             .ok_or_else(|| unknown_collection(name))
     }
