@@ -53,7 +53,8 @@ pub(crate) async fn serve<Res: PublicResponse + ?Sized>(
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
             let cost = call.request().cost();
             let task = async {
-                let _permits = api.0.limiters.scheduler.admit(context.client.0, work_kind, cost).await;
+                let scheduler = &api.0.limiters.scheduler;
+                scheduler.wait_for_turn(context.client.0, work_kind, cost).await;
                 call.run(context.clone()).await
             };
             context.deadline.run(rpc, task).await.flatten()
