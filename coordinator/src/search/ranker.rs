@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::router::GroupReader;
 
 /// The maximum number of retrievals for one plan: the first one, and those that its stages request.
-const MAX_RETRIEVALS: usize = 3;
+pub(super) const MAX_RETRIEVALS: usize = 3;
 /// When hits are collapsed by an attribute, each hit carries fingerprints (hashes) of its values. If their total
 /// size exceeds this limit, the merge takes milliseconds, and therefore runs on a blocking thread.
 const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;

@@ -29,9 +29,10 @@ use omma_proto::v1::{Decision, Filter};
 use omma_proto_internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
 
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
+use crate::search::ranker::MAX_RETRIEVALS;
 
 /// The number of the last retrieval, in which the shard groups exclude all hidden images themselves.
-const FINAL_RETRIEVAL: usize = 3;
+const FINAL_RETRIEVAL: usize = MAX_RETRIEVALS;
 /// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually
 /// suffices if up to half of a collection is hidden.
 const EXTRA_HITS_PER_DROPPED: usize = 2;
@@ -60,6 +61,11 @@ impl Stage for DropHidden {
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
+        assert_eq!(
+            context.plan.stages[0].name(),
+            self.name(),
+            "hidden hits are dropped first"
+        );
         let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref())?;
         if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
             return Ok(StageOutcome::Done);
