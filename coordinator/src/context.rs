@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use omma_cluster::uid::HasUid;
 use omma_common::backup;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -207,7 +208,7 @@ impl Context {
             return Ok(());
         }
         let map = Box::pin(self.cluster().fresh_map(self.deadline)).await?;
-        match map.collection_by_uid(collection.entry.uid) {
+        match map.collection_by_uid(collection.entry.uid()) {
             Some(current) => backup::check_not_restoring(&current.entry),
             None => Err(unknown_collection(&collection.entry.name)),
         }
@@ -222,7 +223,7 @@ impl Context {
         cached_collection: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
-        let same_collection = Scope::CollectionUid(scope.collection_name(), cached_collection.entry.uid);
+        let same_collection = Scope::CollectionUid(scope.collection_name(), cached_collection.entry.uid());
         let scope = match error.reason {
             // The name may now refer to another collection, so resolve it again.
             Reason::CollectionNotFound => scope,

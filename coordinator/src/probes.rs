@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use omma_cluster::uid::HasUid;
 use omma_nodes::cluster_map::ClusterMap;
 use omma_server::admin::HealthSource;
 use omma_server::metrics::Scrape;
@@ -112,7 +113,7 @@ fn scrape_collections(out: &mut Scrape, map: &ClusterMap, reader_counts: &HashMa
             "omma_subscriptions",
             "Number of subscriptions of a collection.",
             &labels,
-            map.subscriptions(uid).count() as f64,
+            map.subscriptions(collection.uid()).count() as f64,
         );
         let help = "Requests and streams that are reading or waiting for events on this coordinator.";
         out.gauge(

@@ -1,5 +1,7 @@
 //! The scope of a request, against which the caller's permissions are checked.
 
+use omma_cluster::uid;
+
 /// The resource that a request accesses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope<'a> {
@@ -9,7 +11,7 @@ pub(crate) enum Scope<'a> {
     CollectionOrAlias(&'a str),
     /// A collection that is identified by its UID, so that an operation with several requests stays on the same
     /// collection if an alias changes. The string is the name or alias with which the operation started.
-    CollectionUid(&'a str, u64),
+    CollectionUid(&'a str, uid::CollectionUid),
     /// The cluster as a whole.
     Cluster,
     /// The check is left to the handler. Either the collection is only named in the messages of a stream, or the
@@ -25,7 +27,7 @@ impl<'a> Scope<'a> {
         if uid == 0 {
             CollectionOrAlias(name)
         } else {
-            CollectionUid(name, uid)
+            CollectionUid(name, uid::CollectionUid(uid))
         }
     }
 

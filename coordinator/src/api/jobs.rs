@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use omma_cluster::duplicates::state::read_matches;
 use omma_cluster::schema::built_in::DUPLICATE_MATCHES;
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::session::Session;
 use omma_nodes::scatter::read_consistency::ReadConsistency;
@@ -90,7 +91,7 @@ pub(super) async fn list_skipped(
     };
 
     let collection = context
-        .collection(Scope::CollectionUid(&job.collection, job.collection_uid))
+        .collection(Scope::CollectionUid(&job.collection, job.uid()))
         .await?;
     let reader = GroupReader {
         context: &context,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{DEFAULT_MAX_TOTAL, MAX_PAGE_BYTES, MAX_QUERIES};
 use omma_nodes::cluster_map::Collection;
@@ -274,7 +275,7 @@ async fn fail_if_collection_is_stale<T>(
         return Ok(());
     };
 
-    let scope = Scope::CollectionUid(&reader.collection.entry.name, reader.collection.entry.uid);
+    let scope = Scope::CollectionUid(&reader.collection.entry.name, reader.collection.entry.uid());
     // `reload_collection` only succeeds if the current collection differs from the cached one.
     let was_stale = reader
         .context

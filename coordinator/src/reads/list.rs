@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use omma_cluster::schema::Schema;
 use omma_cluster::schema::built_in::LAST_RESERVED_ID;
+use omma_cluster::uid::CollectionUid;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{begins_with, exists};
@@ -74,7 +75,10 @@ pub(crate) async fn read_page(
         }
         Some((uid, start_after_key)) => {
             let pinned_collection = context
-                .collection(Scope::CollectionUid(&request.collection, u64::from_be_bytes(*uid)))
+                .collection(Scope::CollectionUid(
+                    &request.collection,
+                    CollectionUid(u64::from_be_bytes(*uid)),
+                ))
                 .await?;
             (pinned_collection, Bytes::copy_from_slice(start_after_key))
         }

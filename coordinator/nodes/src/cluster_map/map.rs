@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use omma_cluster::slot::{SLOT_COUNT, slot_of};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
@@ -237,11 +238,11 @@ impl ClusterMap {
     }
 
     /// Returns the subscriptions of a collection, oldest first.
-    pub fn subscriptions(&self, uid: u64) -> impl Iterator<Item = &SubscriptionEntry> {
-        let first = self.subscriptions.partition_point(|entry| entry.collection_uid < uid);
+    pub fn subscriptions(&self, uid: CollectionUid) -> impl Iterator<Item = &SubscriptionEntry> {
+        let first = self.subscriptions.partition_point(|entry| entry.uid() < uid);
         self.subscriptions[first..]
             .iter()
-            .take_while(move |entry| entry.collection_uid == uid)
+            .take_while(move |entry| entry.uid() == uid)
     }
 
     /// Whether a subscription and its collection exist.
@@ -255,7 +256,7 @@ impl ClusterMap {
             .binary_search_by_key(&(collection_uid, subscription_id), |entry| {
                 (entry.collection_uid, entry.id)
             });
-        position.is_ok() && self.collection_by_uid(collection_uid).is_some()
+        position.is_ok() && self.collection_by_uid(CollectionUid(collection_uid)).is_some()
     }
 
     /// Returns the shard group that owns an image ID.
@@ -314,8 +315,8 @@ impl ClusterMap {
     }
 
     /// Looks up a collection by UID.
-    pub fn collection_by_uid(&self, uid: u64) -> Option<&Arc<Collection>> {
-        self.collections_by_uid.get(&uid)
+    pub fn collection_by_uid(&self, uid: CollectionUid) -> Option<&Arc<Collection>> {
+        self.collections_by_uid.get(&uid.0)
     }
 }
 

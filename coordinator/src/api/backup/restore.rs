@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use futures::future::try_join_all;
 use omma_cluster::schema;
+use omma_cluster::uid::HasUid;
 use omma_common::backup::unfinished_restore;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_BACKUP_ID_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
@@ -117,8 +118,8 @@ pub(crate) async fn restore_collection(
         .collection;
 
     // Tell the shard groups about the restored subscriptions, so that all later upserts are matched against them.
-    if let Some(restored_collection) = map.collection_by_uid(collection.uid)
-        && let Some(newest_subscription) = map.subscriptions(collection.uid).last()
+    if let Some(restored_collection) = map.collection_by_uid(collection.uid())
+        && let Some(newest_subscription) = map.subscriptions(collection.uid()).last()
     {
         manage::notify_shard_groups(&context, restored_collection, newest_subscription.id).await?;
     }
@@ -149,7 +150,7 @@ pub(crate) async fn finish_restore(
 
     // Finishing raises the version of the schema. A group that knows the new one rejects the restore's delayed batches.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    if let Some(restored_collection) = map.collection_by_uid(collection.uid) {
+    if let Some(restored_collection) = map.collection_by_uid(collection.uid()) {
         let no_subscription = 0;
         manage::notify_shard_groups(&context, restored_collection, no_subscription).await?;
     }

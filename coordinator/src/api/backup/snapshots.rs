@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use omma_cluster::slot::SLOT_COUNT;
+use omma_cluster::uid::HasUid;
 use omma_common::backup::{MAX_KEYS_PER_READ, check_not_restoring};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
@@ -81,7 +82,7 @@ async fn try_begin(
     cached_collection: &Collection,
     group_ids: &[GroupId],
 ) -> Result<pb::BeginBackupResponse, ApiError> {
-    let uid = cached_collection.entry.uid;
+    let uid = cached_collection.entry.uid();
     let not_found = || unknown_collection(&cached_collection.entry.name);
     let map_before = map_without_moves(context).await?;
     if let Some(unknown_id) = group_ids.iter().find(|id| !map_before.groups.contains_key(id)) {
@@ -101,7 +102,7 @@ async fn try_begin(
         .await;
     let metadata = context
         .cluster()
-        .read_metadata(Some(uid), context.deadline)
+        .read_metadata(Some(uid.0), context.deadline)
         .await?
         .metadata
         .unwrap_or_default();

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use omma_cluster::schema::FieldView;
+use omma_cluster::uid::HasUid;
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, decode, exists};
 use omma_nodes::cluster_map::cache::unknown_collection;
@@ -129,7 +130,12 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
 
     // Notify the shard groups of the new schema. Until they know it, filters and etags still include the dropped field.
     // Errors are ignored, because an unreachable group later catches up from the metadata.
-    if let Some(collection) = context.cluster().map().await?.collection_by_uid(outcome.collection.uid) {
+    if let Some(collection) = context
+        .cluster()
+        .map()
+        .await?
+        .collection_by_uid(outcome.collection.uid())
+    {
         // Use at most half of the remaining time, so that an unreachable group cannot make the request time out.
         let notify_context = context.with_deadline(context.deadline.capped_at(context.deadline.remaining() / 2));
         let no_subscription_id = 0;
@@ -153,7 +159,7 @@ async fn is_used_by_subscription_filter(
     }
 
     let mut encoded_filters: Vec<Bytes> = Vec::new();
-    for subscription in map.subscriptions(collection.entry.uid) {
+    for subscription in map.subscriptions(collection.entry.uid()) {
         encoded_filters.push(subscription.filter.clone());
     }
     let uses_field = move |encoded: &Bytes| {

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use futures::FutureExt;
 use omma_cluster::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
+use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::error::ApiError;
 use omma_common::filter::{any_of, exists};
 use omma_nodes::cluster_map::Collection;
@@ -24,7 +25,7 @@ use crate::router::GroupReader;
 /// Enables the setting before a caller with a namespace writes to `collection`.
 pub(crate) async fn record_writer(context: &Context, collection: &Collection) -> Result<(), ApiError> {
     if context.caller.namespace.is_some() && !collection.entry.namespaced {
-        enable(context, collection.entry.uid).boxed().await?;
+        enable(context, collection.entry.uid()).boxed().await?;
     }
     Ok(())
 }
@@ -36,7 +37,7 @@ pub(crate) async fn detect(context: &Context, collection: &Collection) -> Result
     if collection.entry.namespaced || !authenticator.has_namespaced_writer(&collection.entry.name) {
         return Ok(None);
     }
-    enable(context, collection.entry.uid).boxed().await?;
+    enable(context, collection.entry.uid()).boxed().await?;
 
     let mut changed = collection.clone();
     changed.entry.namespaced = true;
@@ -44,7 +45,7 @@ pub(crate) async fn detect(context: &Context, collection: &Collection) -> Result
 }
 
 /// Enables the setting. During a rolling upgrade, that is left to a later request.
-async fn enable(context: &Context, uid: u64) -> Result<(), ApiError> {
+async fn enable(context: &Context, uid: CollectionUid) -> Result<(), ApiError> {
     let map = context.cluster().map().await?;
     let Some(collection) = map.collection_by_uid(uid) else {
         return Ok(());

@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
 use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
+use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
@@ -355,7 +356,7 @@ pub(crate) async fn list(
     request: Arc<pb::ListSubscriptionsRequest>,
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let uid = collection.entry.uid;
+    let uid = collection.entry.uid();
     // The token holds the ID of the previous page's last subscription, as big-endian bytes, which sort like the IDs.
     let last_listed_id = pages::decode_token(&request.page_token)?;
     context.memory.reserve(
@@ -409,7 +410,7 @@ pub(crate) fn find_subscription<'a>(
             .as_ref()
             .is_some_and(|subscription| subscription.name == name)
     };
-    let entry = map.subscriptions(collection.entry.uid).find(has_name);
+    let entry = map.subscriptions(collection.entry.uid()).find(has_name);
     entry.ok_or_else(|| subscription_error(MetadataRejection::SubscriptionNotFound, collection, name))
 }
 
