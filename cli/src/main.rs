@@ -1,4 +1,6 @@
-//! The `omma` command, which runs Omma's servers and is also their command-line client.
+//! The `omma` command, which runs Omma's servers and is also their command-line client. This crate owns the command
+//! line, a module for each command (`commands`), and the client side of backups (`backup`). It is the top layer, and
+//! may use every crate of the product.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! The Rust client for Omma, a distributed image search engine.
+//! The Rust client for Omma, a distributed image search engine. It owns connections, retries and sessions. Of Omma's
+//! crates, it may use only `omma-common` and the public protocol.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {

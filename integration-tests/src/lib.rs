@@ -1,4 +1,5 @@
-//! A test harness that runs clusters of real processes.
+//! A test harness that runs clusters of real processes. Of Omma's crates, it may use only the client, the coordinator,
+//! `omma-fetch`, `omma-test-support` and the layers below them.
 //!
 //! - [`cluster`] starts `omma-shard` and `omma-coordinator` on loopback, and kills, pauses and restarts them.
 //! - [`client`] uses the public API, and [`replicas`] reads from individual replicas.

@@ -1,5 +1,6 @@
 //! `omma-bench` generates write and search load, and prints throughput, latency, recall and resource usage as JSON. It
-//! is a developer tool, and is not included in releases.
+//! is a developer tool, and is not included in releases. Of Omma's crates, it may use only `omma-client`, `omma-index`
+//! and the layers below them.
 //!
 //! Latencies are measured end to end at the client. The ground truth for recall is computed locally from the dataset.
 

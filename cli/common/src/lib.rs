@@ -1,5 +1,6 @@
 //! Code that the `omma` command and `omma-sync` share: an HTTP client, storage in folders and S3 buckets, and
-//! formatting for messages. Nothing in this crate prints.
+//! formatting for messages. Nothing in this crate prints. Of Omma's crates, it may use only `omma-common` and
+//! `omma-proto`.
 //!
 //! ```
 //! use std::path::Path;

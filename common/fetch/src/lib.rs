@@ -1,4 +1,5 @@
-//! Downloads pinned packages from PyPI and npm, by running the `pip` or `npm` that the user has installed.
+//! Downloads pinned packages from PyPI and npm, by running the `pip` or `npm` that the user has installed. Of Omma's
+//! crates, this one may use only `omma-common` and `omma-proto`.
 //!
 //! A package is pinned by name, version and SHA-256, and a download that does not match is deleted. Archives and their
 //! unpacked files are kept in the [cache folder](omma_common::cache::folder). They are published by atomic rename, so that

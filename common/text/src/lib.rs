@@ -1,4 +1,5 @@
 //! Text analysis and BM25 scoring for keyword search. docs/internals/algorithms.md#keyword-search explains the design.
+//! Of Omma's crates, this one may use only `omma-common` and the protocol crates.
 //!
 //! | Step | Entry point |
 //! |---|---|

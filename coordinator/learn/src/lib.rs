@@ -1,4 +1,4 @@
-//! Algorithms that the coordinator runs on sets of embeddings.
+//! Algorithms that the coordinator runs on sets of embeddings. This crate uses no other crate of Omma.
 //!
 //! | function | input | output |
 //! |---|---|---|

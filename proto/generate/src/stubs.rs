@@ -1,5 +1,5 @@
-//! Writes a client and a server for each service, with the names and signatures that tonic would give them. Each RPC
-//! is one call into `proto/src/stubs`.
+//! Writes a client and a server for each service. They have tonic's names, but only the settings that Omma uses. Each
+//! RPC is one call into `proto/src/stubs`.
 
 use prost_build::{Comments, Method, Service, ServiceGenerator};
 

@@ -1,4 +1,5 @@
-//! `omma-shard`: runs a shard node.
+//! `omma-shard`: runs a shard node. This package only assembles the executable from `omma-shard` and
+//! `omma-media-worker`.
 //!
 //! This package only parses the command line, and links `omma-shard` with `omma-media-worker`. It is separate so that
 //! the library does not depend on the decoders.

@@ -1,4 +1,5 @@
-//! Computes embeddings of images and text.
+//! Computes embeddings of images and text. This crate owns model files, ONNX Runtime and its queues. Of Omma's crates,
+//! it may use only `omma-media`, `omma-server` and the layers below them.
 //!
 //! An image file is decoded and preprocessed in a sandboxed child process, so the executable must link
 //! `omma-media-worker`. ONNX Runtime then runs the model on the pixels. The model and its preprocessing determine the

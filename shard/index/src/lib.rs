@@ -1,4 +1,5 @@
-//! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters.
+//! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters. Of Omma's
+//! crates, this one may use only `omma-server`, `omma-text` and the layers below them.
 //!
 //! A [`LiveIndex`] maps keys to unit vectors, and finds the keys whose vectors have the highest inner product with a
 //! query. It keeps only quantized vectors in memory. The caller stores the exact vectors, and uses them to rescore the

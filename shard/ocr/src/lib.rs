@@ -1,4 +1,5 @@
-//! Optical character recognition (OCR) with the two ONNX models of PP-OCR (Du et al., 2020, arXiv:2009.09941).
+//! Optical character recognition (OCR) with the two ONNX models of PP-OCR (Du et al., 2020, arXiv:2009.09941). Of
+//! Omma's crates, this one may use only `omma-encoder` and the layers below it.
 //!
 //! The detection model finds each line of text as a rotated rectangle (modules `detect` and `geometry`). Each line is
 //! then cropped and rectified (`preprocess`), and the recognition model converts it to a string (`recognize`).

@@ -1,5 +1,5 @@
 //! Measurements of an image for duplicate detection. The server takes them while it decodes an upload, because it does
-//! not keep the file. This crate does no I/O.
+//! not keep the file. This crate does no I/O. Of Omma's crates, it may use only `omma-resize`.
 //!
 //! # Example
 //!

@@ -1,4 +1,5 @@
-//! Processes untrusted input in a child process that has no access to files, the network or its parent's memory.
+//! Processes untrusted input in a child process that has no access to files, the network or its parent's memory. This
+//! crate uses no other crate of Omma.
 //!
 //! A [`Sandbox`] starts the current executable again as a child process. The child isolates itself (with seccomp on
 //! Linux, and the system sandbox on macOS), and then handles one request at a time with a [`Worker`]. The parent limits
