@@ -11,6 +11,7 @@ use omma_common::limits::{
 };
 use omma_proto::json::{MAX_ENTRIES, MAX_FILTER_PARTS, exceeded_limit};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use serde_path_to_error::Segment;
 
 /// The maximum number of characters of a field's path in an error. The keys of maps come from the client.
@@ -23,7 +24,11 @@ pub(super) enum Input<'a> {
     Message(&'a str),
     /// The value of the query parameter or form field with this name.
     Parameter(&'a str),
+    /// An object that the server has built from the parameter or header with this name.
+    Built(&'a str),
 }
+
+pub(super) type ParseError = serde_path_to_error::Error<serde_json::Error>;
 
 /// Parses `json`. If that fails for another reason than a limit, the error has `problem` after the input's name.
 pub(super) fn parse<T: DeserializeOwned>(input: Input<'_>, json: &[u8], problem: &str) -> Result<T, ApiError> {
@@ -33,12 +38,14 @@ pub(super) fn parse<T: DeserializeOwned>(input: Input<'_>, json: &[u8], problem:
     Ok(value)
 }
 
+/// Converts `value` by way of its text. Deserializing it directly would compile every message's parser once more.
+pub(super) fn convert<T: DeserializeOwned>(value: &Value) -> Result<T, ParseError> {
+    let json = value.to_string();
+    serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json.as_bytes()))
+}
+
 /// Converts the error of a parser that has tracked its path. See [`parse`].
-pub(super) fn explain(
-    input: Input<'_>,
-    error: &serde_path_to_error::Error<serde_json::Error>,
-    problem: &str,
-) -> ApiError {
+pub(super) fn explain(input: Input<'_>, error: &ParseError, problem: &str) -> ApiError {
     let Some(parser_limit) = exceeded_limit(error.inner()) else {
         return invalid(input, error.inner(), problem);
     };
@@ -71,8 +78,14 @@ pub(super) fn explain(
 }
 
 fn invalid(input: Input<'_>, error: &serde_json::Error, problem: &str) -> ApiError {
-    let (Input::Message(name) | Input::Parameter(name)) = input;
-    ApiError::invalid_field(name, format!("{problem}: {error}"))
+    let (Input::Message(name) | Input::Parameter(name) | Input::Built(name)) = input;
+    let mut message = format!("{problem}: {error}");
+    if let Input::Built(_) = input {
+        // The client has never seen the text that the position refers to.
+        let position = format!(" at line {} column {}", error.line(), error.column());
+        message.truncate(message.trim_end_matches(&position).len());
+    }
+    ApiError::invalid_field(name, message)
 }
 
 /// Returns the name and the value of the API's limit on a list or map. `names` are the field names in its path, and
@@ -111,5 +124,31 @@ fn api_limit(names: &[&str], parser_limit: usize) -> (&'static str, usize) {
         ]
         | [.., "likes" | "dislikes" | "keep" | "hide" | "unhide" | "reset"] => ("ids", MAX_IDS),
         _ => ("list entries", parser_limit),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_number_is_read_exactly() {
+        for step in 1..2000_u32 {
+            let number = (f64::from(step) / 7.0).powi(step.cast_signed() % 40 - 20);
+            let text = format!("{number:e}");
+            let parsed: f64 = parse(Input::Message("body"), text.as_bytes(), "cannot be read").unwrap();
+            assert_eq!(parsed.to_bits(), number.to_bits(), "{text}");
+            assert_eq!(convert::<f64>(&json!(number)).unwrap().to_bits(), number.to_bits());
+        }
+    }
+
+    #[test]
+    fn only_the_clients_own_text_has_positions() {
+        let error = convert::<u32>(&json!(-1)).unwrap_err();
+        let message = |input| explain(input, &error, "cannot be read").to_string();
+        assert!(message(Input::Built("k")).ends_with("expected u32"));
+        assert!(message(Input::Message("body")).ends_with("expected u32 at line 1 column 2"));
     }
 }

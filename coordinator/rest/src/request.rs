@@ -141,8 +141,8 @@ impl RestRequest {
                 )
             })?;
         }
-        T::deserialize(Value::Object(fields))
-            .map_err(|e| ApiError::invalid_field("path", format!("cannot be read: {e}")))
+        json_input::convert(&Value::Object(fields))
+            .map_err(|error| json_input::explain(Input::Built("path"), &error, "cannot be read"))
     }
 
     /// Returns whether the body is JSON. A leading brace overrides the content type, because `curl -d` labels JSON as a
@@ -243,13 +243,13 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
 /// Adds a value to `fields` if `T` has a field with that name. To find that out, it deserializes a `T` from an
 /// object with only this field, so all fields of `T` must have a default.
 fn add_field<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
-    match serde_path_to_error::deserialize::<_, T>(&json!({ name: value })) {
+    match json_input::convert::<T>(&json!({ name: value })) {
         Ok(_) => {
             fields.insert(name.to_owned(), value);
         }
         // serde identifies unknown fields only in the error message.
         Err(error) if error.inner().to_string().starts_with("unknown field") => {}
-        Err(error) => return Err(json_input::explain(Input::Message(name), &error, "cannot be read")),
+        Err(error) => return Err(json_input::explain(Input::Built(name), &error, "cannot be read")),
     }
     Ok(())
 }
