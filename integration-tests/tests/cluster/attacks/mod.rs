@@ -1,6 +1,6 @@
 //! Runs denial-of-service attacks one at a time, while a well-behaved client (the neighbor) searches through the same
-//! coordinator. Checks that the neighbor is served, and that the servers stay within their memory limits. The
-//! attacks are listed in `docs/internals/testing.md`.
+//! coordinator. Checks that the neighbor is served, and that the servers stay within their memory limits. Each
+//! submodule except `neighbor` has one kind of attack. `docs/internals/testing.md` says how to run them.
 //!
 //! See also `hostile.rs` for malicious images, `security.rs` for certificates, and the coordinator's tests for tokens
 //! and keys.
