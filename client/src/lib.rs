@@ -67,3 +67,8 @@ pub use omma_proto::v1 as proto;
 pub use search::SearchOptions;
 pub use session::Session;
 pub use updates::attribute_update;
+
+/// Compiles the README's program along with the documentation tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
