@@ -14,9 +14,7 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Layer};
 
-use crate::access::{
-    AdmissionLayer, Authenticator, Caller, ClientId, Limiters, Role, SMALL_REQUEST_COST, WorkKind, out_of_memory,
-};
+use crate::access::{AdmissionLayer, Authenticator, Caller, ClientId, Limiters, Role, WorkKind, out_of_memory};
 use crate::api::RPC_TABLE;
 use crate::config::AccessArgs;
 use crate::context::Coordinator;
@@ -165,9 +163,7 @@ impl LocalApi {
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let scheduler = &self.limiters.scheduler;
-        scheduler
-            .wait_for_turn(client.0, WorkKind::Parsing, SMALL_REQUEST_COST)
-            .await;
+        scheduler.wait_for_turn(client.0, WorkKind::Parsing).await;
         parse()
     }
 

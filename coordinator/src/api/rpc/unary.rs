@@ -52,11 +52,8 @@ pub(crate) async fn serve<Res: PublicResponse + ?Sized>(
         Ok(()) => {
             let work_kind = if is_read { WorkKind::Read } else { WorkKind::Write };
             let cost = call.request().cost();
-            let task = async {
-                let scheduler = &api.0.limiters.scheduler;
-                scheduler.wait_for_turn(context.client.0, work_kind, cost).await;
-                call.run(context.clone()).await
-            };
+            let handler = async { call.run(context.clone()).await };
+            let task = api.0.limiters.scheduler.run(context.client.0, work_kind, cost, handler);
             context.deadline.run(rpc, task).await.flatten()
         }
         Err(error) => Err(error),

@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 use tower::service_fn;
 
 use super::manage;
-use crate::access::{Role, SMALL_REQUEST_COST, Scope, WorkKind};
+use crate::access::{Role, Scope, WorkKind};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
 use crate::api::rpc::call::{Call, CollectionCall, ScopeFn};
@@ -295,9 +295,7 @@ impl EventStream {
             }
 
             let scheduler = &self.context.coordinator.limiters.scheduler;
-            scheduler
-                .wait_for_turn(self.context.client.0, WorkKind::Read, SMALL_REQUEST_COST)
-                .await;
+            scheduler.wait_for_turn(self.context.client.0, WorkKind::Read).await;
             let page = match list_call(self.request.clone()).run(context).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
