@@ -1,7 +1,6 @@
 """Starts Omma's processes on loopback, and runs `omma-bench` on them."""
 
 import contextlib
-import ctypes.util
 import itertools
 import json
 import os
@@ -24,8 +23,6 @@ BENCH = RELEASE / "omma-bench"
 CLUSTER_COUNTER = itertools.count()
 # These ports are below Linux's ephemeral range, so an outgoing connection cannot take one while its server is down.
 UNUSED_PORTS = iter(random.SystemRandom().sample(range(20_000, 32_768), 2_000))
-# The allocator of Omma's container images.
-JEMALLOC = "LD_PRELOAD=libjemalloc.so.2"
 # Timeouts in seconds for startup, for indexing all images, and for the servers to become idle.
 START_TIMEOUT = 120
 INDEXING_TIMEOUT = 4 * 3600
@@ -109,7 +106,7 @@ class Server:
     def start(self):
         args = [self.binary, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
         with open(self.log, "ab") as log:
-            args = ["env", JEMALLOC, *map(str, args)]
+            args = list(map(str, args))
             join = self.cgroup and self.cgroup.join
             self.process = subprocess.Popen(args, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=join)
 
@@ -147,10 +144,6 @@ class Cluster:
         return self
 
     def start(self):
-        # The dynamic loader ignores a missing library in LD_PRELOAD, so the servers would run with another allocator.
-        if not ctypes.util.find_library("jemalloc"):
-            sys.exit("jemalloc is missing: install Debian's package libjemalloc2")
-
         shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
 
