@@ -165,7 +165,7 @@ impl DecodeRequest<'_> {
 
     fn decode_webp(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let format = Format::WebP;
-        let decoder = codecs::webp::WebPDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
+        let decoder = webp::WebPDecoder::new(file).map_err(|e| map_image_error(format, e))?;
         let canvas = decoder.dimensions();
         let max_frames = 1;
         if let Some((width, height)) = webp::find_oversized_frame(file, canvas, max_frames) {
@@ -176,7 +176,7 @@ impl DecodeRequest<'_> {
         }
 
         let is_animated = decoder.has_animation();
-        // Five bytes per pixel cover the decoder's planes or its RGBA buffer.
+        // Five bytes per pixel cover the decoder's planes, its RGBA buffer, or its buffers for the alpha channel.
         let extra_bytes = area(canvas) * 5 + animation_bytes(is_animated, canvas);
 
         let decoded = self.read_pixels(format, decoder, extra_bytes)?;

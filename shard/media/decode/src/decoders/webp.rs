@@ -1,7 +1,12 @@
-//! Reads the sizes of a WebP's frames from their bitstream headers (RFC 9649).
+//! Decodes WebP (RFC 9649), and reads the sizes of its frames from their bitstream headers.
 //!
-//! A file declares sizes both for its canvas and for each frame. The decoder decompresses a whole lossy frame before it
-//! compares the two, so a canvas of one pixel could hide a frame of 16,383 x 16,383 pixels.
+//! A file declares sizes both for its canvas and for each frame. The `image` crate decompresses a whole lossy frame
+//! before it compares the two, so a canvas of one pixel could hide a frame of 16,383 x 16,383 pixels.
+
+mod decoder;
+mod libwebp;
+
+pub(crate) use decoder::WebPDecoder;
 
 /// The length of the file header: `RIFF`, the size, and `WEBP`.
 const HEADER_BYTES: usize = 12;
