@@ -101,10 +101,11 @@ impl DecodeWorker {
         } else {
             decode.run(file)
         }?;
-        // A small JPEG file is normally reused as its own thumbnail. A cropped image no longer matches its file, so
-        // replace the file with an empty slice to prevent that.
+        // A small JPEG file is normally reused as its own thumbnail. A cropped or reduced image no longer matches its
+        // file, so replace the file with an empty slice to prevent that.
         let (image, file) = match crop {
             Some(window) => (crop_image(image, window), &[][..]),
+            None if image.extent.is_some() => (image, &[][..]),
             None => (image, file),
         };
 
@@ -219,4 +220,33 @@ fn crop_image(image: DecodedImage, [left, top, relative_width, relative_height]:
 
 fn resize_error(reason: String) -> DecodeError {
     DecodeError::Unsupported(format!("the decoded image cannot be resized: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use image::{GrayImage, ImageFormat};
+    use omma_media::jpeg_header;
+
+    use super::*;
+
+    #[test]
+    fn a_large_jpeg_is_not_its_own_thumbnail_however_few_bytes_it_has() {
+        let mut file = Cursor::new(Vec::new());
+        let blank = GrayImage::new(1200, 1200);
+        blank.write_to(&mut file, ImageFormat::Jpeg).unwrap();
+        assert!(file.get_ref().len() < 20_000);
+        let request = Request {
+            max_pixels: 1200 * 1200,
+            models: Vec::new(),
+            options: Options {
+                thumbnail: true,
+                ..Options::default()
+            },
+        };
+
+        let (_, thumbnail) = DecodeWorker(Resizer::new()).run(request, file.get_ref(), &mut |_| {});
+        assert_eq!(jpeg_header::size(&thumbnail), Some((256, 256)));
+    }
 }
