@@ -136,13 +136,13 @@ def measure_settings(engine, queries):
         yield setting, measurement
 
 
-def cpu_at_target_recall(curve):
-    """Returns the CPU time at TARGET_RECALL, interpolated between the nearest settings, or None if it is not reached."""
-    if curve[0].recall >= TARGET_RECALL:
+def cpu_at_recall(curve, recall):
+    """Returns the CPU time at a recall, interpolated between the nearest settings, or None if it is not reached."""
+    if curve[0].recall >= recall:
         return curve[0].cpu_ms
     for low, high in itertools.pairwise(curve):
-        if high.recall >= TARGET_RECALL:
-            fraction = (TARGET_RECALL - low.recall) / (high.recall - low.recall)
+        if high.recall >= recall:
+            fraction = (recall - low.recall) / (high.recall - low.recall)
             return low.cpu_ms + fraction * (high.cpu_ms - low.cpu_ms)
     return None
 
@@ -168,7 +168,7 @@ def compare(engines, queries, rounds):
 
     print_header("engine", f"CPU ms at a recall of at least {TARGET_RECALL}")
     for engine_name, curve in curves.items():
-        cpu_ms = cpu_at_target_recall(curve)
+        cpu_ms = cpu_at_recall(curve, TARGET_RECALL)
         print_row(engine_name, "not reached" if cpu_ms is None else f"{cpu_ms:.2f}")
 
     return curves

@@ -112,10 +112,12 @@ class Qdrant(Library):
         precision = "float32" if self.quantization == "none" else self.quantization
         return f"Qdrant's engine, {precision}"
 
-    def build(self):
+    def open_shard(self):
+        return self.create_shard(WORK / "qdrant")
+
+    def create_shard(self, path):
         import qdrant_edge as q
 
-        path = WORK / "qdrant"
         shutil.rmtree(path, ignore_errors=True)
         path.mkdir(parents=True)
         quantization_configs = {
@@ -138,6 +140,12 @@ class Qdrant(Library):
         if self.has_payload_index:
             shard.update(q.UpdateOperation.create_field_index("bucket", q.PayloadSchemaType.Integer))
         shard.optimize()
+        return shard
+
+    def build(self):
+        import qdrant_edge as q
+
+        shard = self.open_shard()
 
         def search(ef, where=None):
             # Binary scores are coarse, so all candidates are rescored. With int8, the best 4 × K are rescored.
