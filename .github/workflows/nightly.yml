@@ -51,8 +51,8 @@ jobs:
       # The runner has cgroup v2, which deploy/local-kubernetes does not support, so this part falls back to kind.
       - if: matrix.part == 'kubernetes'
         run: .github/prepare-runner kind
-      # The photos are not in the repository. Without these two variables, the part fails and lists what it needs.
-      - if: matrix.part == 'quality' && vars.TEST_DATA_URL != ''
+      # The photos are not in the repository. Without these two variables, the parts fail and say what they need.
+      - if: (matrix.part == 'quality' || matrix.part == 'requests') && vars.TEST_DATA_URL != ''
         run: |
           curl --fail --location --silent --show-error --output "$RUNNER_TEMP/photos.tar" "$URL"
           echo "$SHA256  $RUNNER_TEMP/photos.tar" | sha256sum --check

@@ -14,6 +14,8 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{benchmark_data, binary, profile_folder};
 use omma_integration_tests::note;
 
+use crate::ratio::report_speed;
+
 /// Each round measures both programs, because the machine's speed varies over time.
 const ROUNDS: usize = 5;
 
@@ -28,10 +30,8 @@ async fn compare_index_throughput_with_encoder() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("index_rate")).await?;
     let address = cluster.address()?.to_owned();
     let ratios = tokio::task::spawn_blocking(move || measure(&photos, &address)).await??;
-    note!(
-        "omma index at {:.2} of the bare encoder (median of {ROUNDS} rounds)",
-        ratios[ROUNDS / 2]
-    );
+    let median = ratios[ROUNDS / 2];
+    report_speed("index_rate: throughput, omma index / the bare encoder", median);
     Ok(())
 }
 

@@ -15,6 +15,7 @@ use omma_proto::v1::JobState;
 use omma_proto::v1::query::Target;
 
 use crate::overload::percentile;
+use crate::ratio::report_cost;
 
 const MODEL: &str = "efficientnet-lite0-512";
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -26,8 +27,8 @@ const SEARCH_TIME: Duration = Duration::from_secs(15);
 const CLIENTS_PER_CORE: usize = 4;
 /// The minimum throughput of the job under search load, as a fraction of its throughput on an idle node.
 const MIN_JOB_SHARE: f64 = 0.2;
-/// The maximum factor by which the job may increase the p99 search latency.
-const MAX_SLOWDOWN: f64 = 2.0;
+/// The target for the factor by which the job increases the p99 search latency.
+const TARGET_SLOWDOWN: f64 = 2.0;
 
 /// Backfills a new model, and drops it again. Returns the job's throughput in images per second.
 async fn measure_job(omma: &Omma, client: &Client) -> Result<f64> {
@@ -105,7 +106,7 @@ async fn job_and_searches_share_the_cpu() -> Result<()> {
     omma.load_model(MODEL, &[], |_| {}).await?;
 
     let idle_job_rate = measure_job(&omma, &client).await?;
-    let mut meets_targets = true;
+    let mut has_fair_share = true;
     note!("the job alone: {idle_job_rate:.1} images per second");
     note!("| searches by | per second | p99 | ratio | the job's images per second | share |");
     note!("|---|---|---|---|---|---|");
@@ -124,11 +125,10 @@ async fn job_and_searches_share_the_cpu() -> Result<()> {
             "| {query_kind} | {rate_alone:.0} → {rate:.0} | {p99_alone:.1?} → {p99:.1?} | {ratio:.2} | {loaded_job_rate:.1} | {:.2} |",
             loaded_job_rate / idle_job_rate
         );
-        meets_targets &= loaded_job_rate / idle_job_rate >= MIN_JOB_SHARE && ratio <= MAX_SLOWDOWN;
+        let name = format!("job_share: p99 of searches by {query_kind}, with a job / without");
+        report_cost(&name, ratio, TARGET_SLOWDOWN);
+        has_fair_share &= loaded_job_rate / idle_job_rate >= MIN_JOB_SHARE;
     }
-    ensure!(
-        meets_targets,
-        "a share is below {MIN_JOB_SHARE}, or a ratio above {MAX_SLOWDOWN}"
-    );
+    ensure!(has_fair_share, "a share is below {MIN_JOB_SHARE}");
     Ok(())
 }

@@ -12,6 +12,7 @@ mod namespaces;
 mod overload;
 mod probes;
 mod quality;
+mod ratio;
 mod restart_100k;
 mod search_cost;
 mod update_cost;

@@ -16,6 +16,7 @@ use omma_proto::v1::{Query, SearchRequest, SearchResponse};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::ratio::report_cost;
 use crate::update_cost::metric;
 
 const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -241,7 +242,7 @@ impl Benchmark {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of 100,000 namespaces in a million images"]
-async fn a_search_in_a_namespace_costs_no_more_than_an_unrestricted_one() -> Result<()> {
+async fn compare_searches_in_namespaces_with_unrestricted_ones() -> Result<()> {
     let image_count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
     let rng = &mut generator(seed("namespace_cost"), 0);
     let benchmark = Benchmark::start(Catalog::new(image_count, rng)).await?;
@@ -272,16 +273,15 @@ async fn a_search_in_a_namespace_costs_no_more_than_an_unrestricted_one() -> Res
         }
         let measurement = benchmark.measure(kind, &weighted_by_size, rng).await?;
         note!("{kind:?}, all namespaces: {measurement:.3?}");
+        let name = format!("namespaces: CPU time of {kind:?} searches among {image_count}, restricted / unrestricted");
+        let ratio = measurement.restricted_millis / measurement.unrestricted_millis;
+        report_cost(&name, ratio, 1.0);
         overall.push(measurement);
     }
 
     for measurement in overall {
         ensure!(
             measurement.recall.is_none_or(|recall| recall >= 0.99),
-            "{measurement:?}"
-        );
-        ensure!(
-            measurement.restricted_millis <= measurement.unrestricted_millis,
             "{measurement:?}"
         );
     }

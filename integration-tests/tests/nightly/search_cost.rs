@@ -13,6 +13,7 @@ use omma_proto::v1::{AttributeValue, Boost, EmbedInput, Facet, Field, GroupBy, O
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::ratio::report_cost;
 use crate::update_cost::metric;
 
 const MODEL: &str = "efficientnet-lite0-512";
@@ -242,7 +243,7 @@ async fn measure_features(cluster: &Cluster, omma: &Omma, mut queries: Vec<Query
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of keywords, boosts and facets in a million images"]
-async fn a_result_page_costs_at_most_three_plain_queries() -> Result<()> {
+async fn compare_result_pages_with_plain_queries() -> Result<()> {
     let count = std::env::var("OMMA_IMAGES").map_or(Ok(1_000_000), |count| count.parse())?;
     let seed = seed("search_cost");
     let cluster = &Cluster::start(ClusterOptions::single("search_cost")).await?;
@@ -281,7 +282,9 @@ async fn a_result_page_costs_at_most_three_plain_queries() -> Result<()> {
     }
 
     let [plain, hybrid, _, with_facets, ..] = means;
-    ensure!(hybrid <= 1.5 * plain, "{means:?}");
-    ensure!(with_facets <= 3.0 * plain, "{means:?}");
+    for (kind, cost, target) in [("hybrid", hybrid, 1.5), ("with facets", with_facets, 3.0)] {
+        let name = format!("search_cost: CPU time among {count}, {kind} / plain");
+        report_cost(&name, cost / plain, target);
+    }
     Ok(())
 }

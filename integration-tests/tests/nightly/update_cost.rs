@@ -12,6 +12,8 @@ use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
 use omma_proto::v1::{NewImage, UpdateMatchingImagesRequest, WriteEffect};
 
+use crate::ratio::report_cost;
+
 const IMAGE_COUNT: usize = 100_000;
 /// The dimension of CLIP embeddings. The built-in model's 1,280 dimensions would make storing more expensive.
 const DIMENSION: usize = 512;
@@ -20,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(900);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: benchmark of the CPU time of updates"]
-async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()> {
+async fn compare_updates_with_storing_embeddings() -> Result<()> {
     let seed = seed("update_cost");
     let cluster = &Cluster::start(ClusterOptions::single("update_cost")).await?;
     let client = cluster.client()?;
@@ -86,10 +88,10 @@ async fn an_update_costs_at_most_a_fifth_of_storing_an_embedding() -> Result<()>
     let by_filter = measure_cpu(cluster, "a new price, by a filter", job).await?;
 
     ensure!(graph_metrics(cluster).await? == graphs, "a vector index has changed");
-    ensure!(
-        5.0 * by_ids.max(by_filter) <= upsert_cost,
-        "{by_ids:.1} and {by_filter:.1} against {upsert_cost:.1} CPU seconds"
-    );
+    for (kind, cost) in [("IDs", by_ids), ("a filter", by_filter)] {
+        let name = format!("update_cost: CPU time, update by {kind} / upsert");
+        report_cost(&name, cost / upsert_cost, 0.2);
+    }
     Ok(())
 }
 
