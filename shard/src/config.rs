@@ -207,8 +207,8 @@ pub struct EncoderArgs {
     /// Maximum number of images in the encoder's queue. One tenant can use half of the queue, and a third for writes.
     #[arg(long, default_value_t = EncoderConfig::default().max_queued_images, value_name = "IMAGES")]
     pub max_encoder_queue: usize,
-    /// Number of inference sessions that run in parallel on a CPU. The default depends on the model.
-    #[arg(long, value_name = "SESSIONS")]
+    /// Number of images, and of texts, that each model embeds at once on a CPU. The default is one per core.
+    #[arg(long, value_name = "WORKERS")]
     pub encoder_workers: Option<usize>,
     /// Maximum number of images in an inference batch. The default depends on the device.
     #[arg(long, value_name = "IMAGES")]

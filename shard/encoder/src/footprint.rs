@@ -5,7 +5,7 @@ use std::path::Path;
 use omma_common::error::ApiError;
 
 use crate::error::unusable_model;
-use crate::loaded::allocate_cores;
+use crate::loaded::worker_count;
 use crate::model::layout::{self, TextEncoderFiles};
 use crate::model::{BUILT_IN_GRAPH, ModelSource, weights};
 use crate::transformer::{Precision, Transformer};
@@ -13,8 +13,12 @@ use crate::{Device, EncoderConfig};
 
 /// A parsed tokenizer takes up to this many times the bytes of its file.
 const TOKENIZER_EXPANSION_FACTOR: u64 = 8;
-/// The memory that an ONNX Runtime session needs in addition to its weights.
+/// The memory that ONNX Runtime needs for a model, in addition to its weights.
 const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
+/// The memory that one inference of an ONNX export is assumed to need.
+const EXPORT_INFERENCE_BYTES: u64 = 32 << 20;
+/// One inference of a transformer needs about a byte for this many weights.
+const WEIGHTS_PER_INFERENCE_BYTE: u64 = 8;
 const BYTES_PER_INT8: u64 = 1;
 const BYTES_PER_FLOAT: u64 = 4;
 
@@ -29,8 +33,8 @@ pub(crate) struct Footprint {
     tokenizer_bytes: u64,
     /// The memory that the GPU self-test needs temporarily.
     gpu_test_bytes: u64,
-    /// Whether the model is a safetensors checkpoint rather than an ONNX export. This affects the number of sessions.
-    is_transformer: bool,
+    /// The memory for the intermediate results of each worker.
+    inference_bytes: u64,
 }
 
 impl Footprint {
@@ -39,6 +43,7 @@ impl Footprint {
         let ModelSource::Directory(folder) = source else {
             return Ok(Self {
                 image_encoder_bytes: BUILT_IN_GRAPH.len() as u64,
+                inference_bytes: EXPORT_INFERENCE_BYTES,
                 ..Self::default()
             });
         };
@@ -60,6 +65,7 @@ impl Footprint {
                     image_encoder_bytes: weights::total_bytes(&graph)?,
                     text_encoder_bytes,
                     tokenizer_bytes,
+                    inference_bytes: EXPORT_INFERENCE_BYTES,
                     ..Self::default()
                 });
             }
@@ -76,12 +82,12 @@ impl Footprint {
         } else {
             BYTES_PER_FLOAT
         };
+        let [image_weight_count, _] = model.weight_counts();
         // The GPU self-test compares the GPU's embeddings with those of a 32-bit session on the CPU. While that session
         // loads, its weights are in memory twice.
         let gpu_test_bytes = if config.device == Device::Cpu {
             0
         } else {
-            let [image_weight_count, _] = model.weight_counts();
             image_weight_count.saturating_mul(2 * BYTES_PER_FLOAT)
         };
         let [image_encoder_bytes, text_encoder_bytes] = model
@@ -97,25 +103,20 @@ impl Footprint {
             text_encoder_bytes,
             tokenizer_bytes,
             gpu_test_bytes,
-            is_transformer: true,
+            inference_bytes: image_weight_count / WEIGHTS_PER_INFERENCE_BYTE,
         })
     }
 
-    /// Returns the peak memory in bytes: the sessions for requests, jobs and text, plus another copy of the weights
-    /// during loading. See [`EncoderConfig::workers`] for `workers`.
+    /// Returns the peak memory in bytes. See [`EncoderConfig::workers`] for `workers`.
     pub(crate) fn peak_bytes(self, cores: usize, workers: usize) -> u64 {
-        let (sessions_per_pipeline, _) = allocate_cores(cores, workers, self.is_transformer);
-        // Requests and background jobs have separate pipelines.
-        let sessions = 2 * sessions_per_pipeline as u64;
-        // Each encoder needs one extra copy of its weights while loading: `sessions + 1` copies of the image encoder,
-        // and two copies of the text encoder, which has a single session.
-        let image_session_bytes = self
-            .image_encoder_bytes
+        let workers = worker_count(cores, workers) as u64;
+        // Each encoder needs a second copy of its weights while it loads.
+        self.image_encoder_bytes
+            .saturating_add(self.text_encoder_bytes)
+            .saturating_mul(2)
             .saturating_add(SESSION_OVERHEAD_BYTES)
-            .saturating_mul(sessions + 1)
-            .saturating_add(self.gpu_test_bytes);
-        image_session_bytes
-            .saturating_add(self.text_encoder_bytes.saturating_mul(2))
+            .saturating_add(self.inference_bytes.saturating_mul(workers))
+            .saturating_add(self.gpu_test_bytes)
             .saturating_add(self.tokenizer_bytes * TOKENIZER_EXPANSION_FACTOR)
     }
 }

@@ -1,5 +1,5 @@
 //! Computes embeddings of images and text. This crate owns model files, ONNX Runtime and its queues. Of Omma's crates,
-//! it may use only `omma-media`, `omma-server` and the layers below them.
+//! it may use only `omma-kernels`, `omma-media`, `omma-server` and the layers below them.
 //!
 //! An image file is decoded and preprocessed in a sandboxed child process, so the executable must link
 //! `omma-media-worker`. ONNX Runtime then runs the model on the pixels. The model and its preprocessing determine the
@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `pipeline` | The queues and threads for decoding and inference, which tenants share fairly |
 //! | `inference` | ONNX Runtime sessions on CPUs and GPUs |
+//! | `cores` | How many cores each inference may use, and which one gives way |
 //! | `text` | Text embeddings |
 //! | `model`, `loaded` | Reading a model's files, and holding its sessions |
 //! | `transformer` | Building ONNX graphs from safetensors checkpoints |
@@ -66,6 +67,7 @@ use pipeline::{EncodeSpec, Pipeline, Workload};
 use tracing::Instrument;
 
 mod comparer;
+mod cores;
 mod error;
 mod footprint;
 mod inference;
@@ -120,8 +122,7 @@ pub struct EncoderConfig {
     /// The maximum number of images of one tenant that are decoded concurrently, or 0 for the number of cores. If the
     /// model runs on the CPU, images in inference count as well. The pool has one extra thread for other tenants.
     pub decode_threads: usize,
-    /// The number of inference sessions on a CPU, each with its own thread. 0 selects one per core, or one per eight
-    /// cores for a safetensors model. A GPU always has one session.
+    /// The number of images, and of texts, that each model embeds at once on a CPU. 0 selects one per core.
     pub workers: usize,
     /// The maximum inference batch size. 0 selects 1 on a CPU and 32 on a GPU.
     pub max_batch: usize,
@@ -329,8 +330,7 @@ impl Encoder {
 
     /// Embeds an image file for a background job of `tenant`, at a lower priority.
     ///
-    /// Jobs have their own threads, queue and sessions. The sessions are closed when idle, and reopened on demand.
-    /// Submit two images per core at a time to keep all cores busy.
+    /// Jobs have their own threads and queue. Submit two images per core at a time to keep all cores busy.
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`].

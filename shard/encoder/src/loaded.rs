@@ -1,4 +1,4 @@
-//! A loaded model: its inference sessions for requests and for background jobs, and its text embedder.
+//! A loaded model: its inference session, which requests and background jobs share, and its text embedder.
 //!
 //! Requests and background jobs each have their own pipeline (queues and threads), and the model has worker threads in
 //! both. In this file, a transformer is a model whose ONNX graph Omma builds from safetensors files.
@@ -12,12 +12,13 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_media::prepare::CropMode;
 
+use crate::cores::MAX_THREADS;
 use crate::error::{BoxError, no_encoder, spawn_error, unusable_model};
 use crate::inference::gpu::simulated::GpuSimulation;
 use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuSelfTest, SharedGpu};
 use crate::inference::reference::ReferenceEmbedding;
 use crate::inference::runtime::Runtime;
-use crate::inference::session::{ExecutionOptions, ImageSession, LazySession};
+use crate::inference::session::{ExecutionOptions, ImageSession};
 use crate::model::Model;
 use crate::pipeline::fair_queue::Flow;
 use crate::pipeline::model_queue::{ModelSetup, Workers};
@@ -30,9 +31,6 @@ use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Precision, Text
 const DEFAULT_GPU_BATCH_SIZE: usize = 32;
 /// The number of threads per pipeline that feed a GPU. One prepares a batch while the other's batch runs.
 const CUDA_WORKERS: usize = 2;
-/// The maximum number of cores per transformer session. Using several cores per session lowers the latency of a single
-/// query, and lets these cores share one copy of the weights.
-const CORES_PER_TRANSFORMER: usize = 8;
 
 const NO_CUDA_MESSAGE: &str =
     "this ONNX Runtime is not built for CUDA: \"Use a GPU\" in the manual says how to get one that is";
@@ -70,7 +68,7 @@ pub struct LoadedModel {
 
 pub(crate) struct LoadedModelInner {
     info: EncoderInfo,
-    pub model: Arc<Model>,
+    pub model: Model,
     pub request_workers: Workers,
     pub job_workers: Workers,
     pub text_embedder: TextEmbedder,
@@ -114,7 +112,12 @@ impl LoadedModel {
         config: &EncoderConfig,
         [request_pipeline, job_pipeline]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        let (workers, threads) = allocate_cores(core_count(), config.workers, model.is_transformer());
+        let workers = worker_count(core_count(), config.workers);
+        let threads = if model.is_transformer() {
+            core_count().min(MAX_THREADS)
+        } else {
+            1
+        };
         // CPU sessions are opened even if there is a GPU. In particular, text is always embedded on the CPU, because
         // queries arrive one at a time, vary in length, and are cached. A configured precision of 16-bit floats is
         // meant for the GPU, so the CPU sessions ignore it unless the configured device is the CPU.
@@ -126,10 +129,10 @@ impl LoadedModel {
             threads,
             precision,
         };
-        let (mut first_session, dimension, text_embedder) = open_encoders(runtime, &model, execution)?;
+        let (mut cpu_session, dimension, text_embedder) = open_encoders(runtime, &model, execution, workers)?;
 
         let batch_size_or = |default| match config.max_batch {
-            _ if first_session.input.has_fixed_batch => 1,
+            _ if cpu_session.input.has_fixed_batch => 1,
             0 => default,
             configured => configured,
         };
@@ -148,12 +151,12 @@ impl LoadedModel {
                 precision: config.precision,
                 ..execution
             },
-            first_session.shape,
+            cpu_session.shape,
             gpu_batch_size,
         );
 
         let info = EncoderInfo {
-            space_id: model.space_id(&first_session.embedding_output.canonical_string(), dimension),
+            space_id: model.space_id(&cpu_session.embedding_output.canonical_string(), dimension),
             dimension,
             gpu: gpu
                 .as_ref()
@@ -174,7 +177,7 @@ impl LoadedModel {
         let preprocessing = model.preprocessing.clone();
         let runs_on_cpu = gpu.is_err();
         let max_batch = if runs_on_cpu { cpu_batch_size } else { gpu_batch_size };
-        let (reference, latency) = ReferenceEmbedding::compute(&mut first_session, &preprocessing)
+        let (reference, latency) = ReferenceEmbedding::compute(&mut cpu_session, &preprocessing)
             .map_err(|error| unusable_model(&model.name, error))?;
         let latency = latency.as_secs_f64();
         let speed_on_cpu = Speed {
@@ -192,18 +195,11 @@ impl LoadedModel {
             max_batch,
             runs_on_cpu,
             threads,
+            parallel_runs: if runs_on_cpu { workers } else { CUDA_WORKERS },
             speed,
         };
 
-        let model = Arc::new(model);
-        let lazy_session = |execution| {
-            Box::new(LazySession {
-                runtime: runtime.clone(),
-                model: model.clone(),
-                execution,
-                session: None,
-            }) as _
-        };
+        let new_cpu_session = || Box::new(cpu_session.clone()) as Box<dyn Infer>;
         let (gpu, request_sessions, job_sessions) = match gpu {
             Ok((session, self_test)) => {
                 let gpu = SharedGpu::new(
@@ -212,26 +208,20 @@ impl LoadedModel {
                     max_batch,
                     self_test.max_batch_size,
                 );
-                let cpu_execution = ExecutionOptions {
-                    threads: core_count().div_ceil(CUDA_WORKERS),
-                    ..execution
-                };
                 let new_fallback_session = |_| {
                     Box::new(FallbackSession {
                         gpu: gpu.clone(),
-                        cpu: lazy_session(cpu_execution),
+                        cpu: new_cpu_session(),
                     }) as Box<dyn Infer>
                 };
                 let create_sessions = || (0..CUDA_WORKERS).map(new_fallback_session).collect::<Vec<_>>();
                 (Some((device, gpu.clone())), create_sessions(), create_sessions())
             }
             Err(_) => {
-                let request_sessions = std::iter::once(first_session)
-                    .chain(open_additional_sessions(runtime, &model, execution, workers)?)
-                    .map(|session| Box::new(session) as _)
-                    .collect();
-                let job_sessions = (0..workers).map(|_| lazy_session(execution)).collect();
-                (None, request_sessions, job_sessions)
+                // A transformer's writes pause for a query, so the query gets a thread instead of waiting for theirs.
+                let query_workers = usize::from(model.is_transformer() && config.workers == 0);
+                let create_sessions = |count| std::iter::repeat_with(new_cpu_session).take(count).collect();
+                (None, create_sessions(workers + query_workers), create_sessions(workers))
             }
         };
 
@@ -338,41 +328,35 @@ impl Drop for LoadedModelInner {
     }
 }
 
-/// Returns the number of CPU sessions and the threads per session. `workers` is the configured number of sessions, or 0
-/// for the default.
-pub(crate) fn allocate_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
-    let default_workers = if is_transformer {
-        cores.div_ceil(CORES_PER_TRANSFORMER)
-    } else {
-        cores
-    };
-    let workers = if workers == 0 { default_workers } else { workers };
-    (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
+/// Returns the number of inferences that run at once on the CPU. `configured` is [`EncoderConfig::workers`].
+pub(crate) fn worker_count(cores: usize, configured: usize) -> usize {
+    if configured == 0 { cores } else { configured }
 }
 
-/// Opens and tests the first image session and the text encoder in parallel, because each may take seconds. Also
+/// Opens and tests the image session and the text encoder in parallel, because each may take seconds. Also
 /// returns the embedding dimension.
 fn open_encoders(
     runtime: &Runtime,
     model: &Model,
     execution: ExecutionOptions,
+    workers: usize,
 ) -> Result<(ImageSession, u32, TextEmbedder), ApiError> {
     // `shares_graph` says whether the text encoder is part of the image encoder's graph. That is only known once the
     // image session is open, so first look for a separate text encoder.
-    let open_text = move |shares_graph| text::open_encoder(runtime, model, execution, shares_graph);
+    let open_text = move |shares_graph| text::open_encoder(runtime, model, execution, workers, shares_graph);
     std::thread::scope(|scope| {
         let text_loader = std::thread::Builder::new()
             .spawn_scoped(scope, move || open_text(false))
             .map_err(spawn_error)?;
-        let mut first_session = ImageSession::open(runtime, model, execution)?;
-        let dimension = first_session
+        let mut cpu_session = ImageSession::open(runtime, model, execution)?;
+        let dimension = cpu_session
             .self_test()
             .map_err(|error| unusable_model(&model.name, error))?;
         let text_encoder = text_loader
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         // Without a separate text encoder, the image encoder's graph may accept text as well.
-        let text_encoder = text_encoder.or_else(|| open_text(!first_session.text_inputs.is_empty()));
+        let text_encoder = text_encoder.or_else(|| open_text(!cpu_session.text_inputs.is_empty()));
         if model.object_dimension().is_some()
             && let Some(Err(error)) = text_encoder
         {
@@ -380,7 +364,7 @@ fn open_encoders(
             return Err(unusable_model(&model.name, error));
         }
         Ok((
-            first_session,
+            cpu_session,
             dimension,
             TextEmbedder::new(model, text_encoder, dimension),
         ))
@@ -476,28 +460,4 @@ fn report_device(info: &EncoderInfo, requested_device: Device, attempted_device:
     .to_string();
     tracing::info!(model, space, device, runtime, text_encoder = text_encoder_id, "encoder");
     Ok(())
-}
-
-/// Opens `total - 1` sessions, since the caller already has the first session.
-/// They are opened in parallel, because each takes at least 100 ms.
-fn open_additional_sessions(
-    runtime: &Runtime,
-    model: &Model,
-    execution: ExecutionOptions,
-    total: usize,
-) -> Result<Vec<ImageSession>, ApiError> {
-    std::thread::scope(|scope| {
-        let open = || ImageSession::open(runtime, model, execution);
-        let start = |_| {
-            std::thread::Builder::new()
-                .spawn_scoped(scope, open)
-                .map_err(spawn_error)
-        };
-        let loaders = (1..total).map(start).collect::<Result<Vec<_>, _>>()?;
-        let sessions = loaders.into_iter().map(|thread| match thread.join() {
-            Ok(session) => session,
-            Err(panic) => std::panic::resume_unwind(panic),
-        });
-        sessions.collect()
-    })
 }

@@ -48,6 +48,7 @@ use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
+use super::cores::{PendingQuery, Purpose};
 use super::error::{BoxError, deadline_exceeded, queue_full};
 use super::metrics::{IMAGES, IMAGES_OK};
 
@@ -55,9 +56,6 @@ use super::metrics::{IMAGES, IMAGES_OK};
 pub(super) trait Infer: Send {
     /// Returns one embedding per image. `images` holds the concatenated input tensors of `batch_size` images.
     fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError>;
-
-    /// Called when no image has arrived for a while, so that the session can free its resources.
-    fn on_idle(&mut self) {}
 
     /// Whether inference has fallen back from the GPU to the CPU.
     fn is_fallback(&self) -> bool {
@@ -71,6 +69,16 @@ pub(super) enum Workload {
     Requests,
     /// Background jobs, which run at a lower priority, and take their cores from [`EncoderConfig::background`].
     Jobs,
+}
+
+impl Workload {
+    fn purpose(self, flow: Flow) -> Purpose {
+        match self {
+            Self::Requests if flow.is_urgent => Purpose::Query,
+            Self::Requests => Purpose::Write,
+            Self::Jobs => Purpose::Background,
+        }
+    }
 }
 
 /// The result of encoding an image.
@@ -269,6 +277,7 @@ impl Pipeline {
 
         let _reservation = self.reserve_image(flow)?;
         let _bytes_reservation = self.reserve_bytes(flow, content.len())?;
+        let _claim = claim_cores(flow, &models);
         let (sender, receiver) = oneshot::channel();
         // Each model counts the images that wait to be decoded for it. This image counts until the guards are dropped.
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
@@ -322,6 +331,7 @@ impl Pipeline {
         };
 
         let models = vec![Arc::clone(model)];
+        let _claim = claim_cores(flow, &models);
         model.dispatch(InferenceTask {
             inputs: [ModelInput {
                 model: 0,
@@ -356,6 +366,12 @@ impl Pipeline {
             .unwrap_or_default()
             .whole_image)
     }
+}
+
+/// Claims the cores that an image needs, if it is a query and one of its `models` runs on the CPU.
+fn claim_cores(flow: Flow, models: &[Arc<ModelQueue>]) -> Option<PendingQuery> {
+    let on_cpu = models.iter().filter(|model| flow.is_urgent && model.setup.runs_on_cpu);
+    on_cpu.map(|model| model.setup.threads).max().map(PendingQuery::new)
 }
 
 async fn await_result(

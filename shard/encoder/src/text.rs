@@ -92,6 +92,7 @@ pub(super) fn open_encoder(
     runtime: &Runtime,
     model: &Model,
     execution: ExecutionOptions,
+    workers: usize,
     graph_accepts_text: bool,
 ) -> Option<Result<TextEncoder, BoxError>> {
     let (graph, files) = find_encoder(model, graph_accepts_text)?;
@@ -101,6 +102,7 @@ pub(super) fn open_encoder(
         &graph,
         &files,
         execution,
+        workers,
         [3, height as usize, width as usize],
     ))
 }

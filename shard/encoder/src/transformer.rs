@@ -1,15 +1,16 @@
 //! Builds ONNX graphs in memory from safetensors checkpoints, so that transformers run without an ONNX export.
 //!
 //! `config` identifies the architecture, and `safetensors` reads the weights. `vision` and `text` assemble the two
-//! encoders from `layers`, and `graph` serializes the result. `detector` has everything that is specific to object
-//! detection.
+//! encoders from `layers` or, in 8 bits, from `fused` blocks. `graph` serializes the result. `detector` has everything
+//! that is specific to object detection.
 
 mod config;
 mod detector;
+mod fused;
 mod graph;
 mod layers;
 mod onnx;
-mod quantize;
+mod precision;
 mod safetensors;
 mod text;
 mod vision;
@@ -20,9 +21,12 @@ use std::sync::Arc;
 pub(crate) use config::Architecture;
 use config::Config;
 pub use config::check_architecture;
-pub(crate) use graph::{BuiltGraph, WEIGHTS_FILE};
+pub(crate) use fused::{PRODUCT_INPUT, PRODUCT_OUTPUT, Step, product_graph};
+pub(crate) use graph::{BuiltGraph, STEP_DOMAIN, STEP_INDEX, STEP_OPERATOR, WEIGHTS_FILE};
 use layers::EncoderBuilder;
-pub use quantize::Precision;
+pub(crate) use layers::OutputTokens;
+use omma_kernels::{Library, Multiplier};
+pub use precision::Precision;
 use safetensors::Tensors;
 pub(crate) use safetensors::weight_files;
 pub(crate) use text::TokenTable;
@@ -104,12 +108,19 @@ impl Transformer {
         ]
     }
 
-    /// Reads the weights of an encoder, and builds its graph. Does blocking I/O.
+    /// Reads the weights of an encoder, and builds its graph. `library` has the integer product for 8-bit blocks. Does
+    /// blocking I/O.
     ///
     /// # Errors
     /// Fails if a tensor is missing, or has a shape that does not fit the architecture.
-    pub(crate) fn build_graph(&self, modality: Modality, precision: Precision) -> Result<BuiltGraph, BoxError> {
-        let layers = EncoderBuilder::new(self, modality, precision);
+    pub(crate) fn build_graph(
+        &self,
+        modality: Modality,
+        precision: Precision,
+        library: &dyn Library,
+    ) -> Result<BuiltGraph, BoxError> {
+        let multiplier = (precision == Precision::Int8).then(|| Multiplier::choose(library));
+        let layers = EncoderBuilder::new(self, modality, precision, multiplier.transpose()?);
         let architecture = self.architecture();
         match modality {
             Modality::Image(width, height) => {

@@ -15,17 +15,19 @@ use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
 use super::device::Device;
 use super::embedding_output::{EmbeddingOutput, IMAGE_OUTPUT_NAMES, Output};
-use super::gpu;
 use super::runtime::Runtime;
+use super::shared::SharedSession;
+use super::{gpu, operators};
 use crate::error::{BoxError, no_encoder, unusable_model};
 use crate::model::projection::Projection;
 use crate::model::{Model, OnnxGraph};
 use crate::pipeline::Infer;
 use crate::transformer::{BuiltGraph, Precision, WEIGHTS_FILE};
 
-/// An image encoder on a device. Each worker thread has its own session.
+/// An image encoder on a device. Its clones share the weights, and may run at the same time on a CPU.
+#[derive(Clone)]
 pub(crate) struct ImageSession {
-    session: Session,
+    session: SharedSession,
     pub input: ImageInput,
     /// Inputs of a text encoder in the same graph.
     pub text_inputs: Vec<TextInput>,
@@ -39,6 +41,7 @@ pub(crate) struct ImageSession {
     pub shape: [usize; 3],
 }
 
+#[derive(Clone)]
 pub(crate) struct ImageInput {
     name: String,
     /// Whether the input takes 16-bit floats.
@@ -49,6 +52,7 @@ pub(crate) struct ImageInput {
 
 /// A text input of a graph that contains both an image encoder and a text encoder. Every run must supply all inputs of
 /// the graph, so this input is filled with dummy tokens when images are encoded.
+#[derive(Clone)]
 pub(crate) struct TextInput {
     name: String,
     element_type: TensorElementType,
@@ -61,7 +65,7 @@ impl ImageSession {
         Self::new(session, model).map_err(|error| unusable_model(&model.name, error))
     }
 
-    fn new(session: Session, model: &Model) -> Result<Self, BoxError> {
+    fn new(session: SharedSession, model: &Model) -> Result<Self, BoxError> {
         let (width, height) = model.preprocessing.output_size().ok_or("its input size is not fixed")?;
         let (input, text_inputs) = find_inputs(session.inputs(), [height, width])?;
         let outputs = float_outputs(&session);
@@ -138,50 +142,14 @@ impl Infer for ImageSession {
             inputs.push((name, integer_tensor(*element_type, &vec![1; *token_count])?));
         }
 
-        let outputs = self.session.run(inputs)?;
-        let (shape, values) = extract_floats(
-            outputs
-                .get(&self.embedding_output.name)
-                .ok_or("the output is missing")?,
-        )?;
-        let vectors = self.embedding_output.extract_embeddings(shape, &values, batch_size)?;
+        let vectors = self.session.run(&inputs, &self.embedding_output.name, |output| {
+            let (shape, values) = extract_floats(output)?;
+            Ok(self.embedding_output.extract_embeddings(shape, &values, batch_size)?)
+        })?;
         Ok(match &self.projection {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
         })
-    }
-}
-
-/// A session that is opened on demand and closed when idle. Its threads inherit the priority of the thread that uses
-/// it.
-pub(crate) struct LazySession {
-    pub runtime: Runtime,
-    pub model: Arc<Model>,
-    pub execution: ExecutionOptions,
-    pub session: Option<ImageSession>,
-}
-
-impl Infer for LazySession {
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
-        let Self {
-            runtime,
-            model,
-            execution,
-            session,
-        } = self;
-        if let Some(session) = session {
-            return session.run(images, batch_size);
-        }
-        if model.graph.digest(&model.name)? != model.digest {
-            return Err(format!("the files of the model {} have changed: restart the node", model.name).into());
-        }
-        session
-            .insert(ImageSession::open(runtime, model, *execution)?)
-            .run(images, batch_size)
-    }
-
-    fn on_idle(&mut self) {
-        self.session = None;
     }
 }
 
@@ -190,7 +158,7 @@ impl Infer for LazySession {
 pub(crate) struct ExecutionOptions {
     /// The device. [`Device::Auto`] is treated as the CPU.
     pub device: Device,
-    /// Threads that share the work of one run.
+    /// The most threads that share the work of one run.
     pub threads: usize,
     /// The precision of a graph that is built from safetensors files. Defaults to 8-bit integers.
     pub precision: Option<Precision>,
@@ -202,7 +170,7 @@ pub(crate) fn open_session(
     model: &str,
     graph: &OnnxGraph,
     execution: ExecutionOptions,
-) -> Result<Session, ApiError> {
+) -> Result<SharedSession, ApiError> {
     let open = || -> Result<Session, BoxError> {
         let mut builder = session_builder(runtime, execution)?;
         Ok(match graph {
@@ -210,11 +178,11 @@ pub(crate) fn open_session(
             OnnxGraph::File(path) => builder.commit_from_file(path)?,
             OnnxGraph::Safetensors(transformer, modality) => open_built_graph(
                 builder,
-                transformer.build_graph(*modality, execution.precision.unwrap_or(Precision::Int8))?,
+                transformer.build_graph(*modality, execution.precision.unwrap_or(Precision::Int8), runtime)?,
             )?,
         })
     };
-    open().map_err(|error| match execution.device {
+    open().map(SharedSession::new).map_err(|error| match execution.device {
         Device::Cuda(_) => no_encoder(gpu::summarize_error(&error)),
         _ => unusable_model(model, error),
     })
@@ -244,7 +212,14 @@ pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) ->
 }
 
 /// Opens a session of a graph that was built in memory from safetensors files.
-fn open_built_graph(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGraph) -> ort::Result<Session> {
+pub(super) fn open_built_graph(mut builder: SessionBuilder, graph: BuiltGraph) -> ort::Result<Session> {
+    let BuiltGraph { model, weights, steps } = graph;
+    if !steps.is_empty() {
+        // Memory cannot be planned from the shape of the input, because the number of tokens depends on its values.
+        builder = builder
+            .with_memory_pattern(false)?
+            .with_operators(operators::domain(steps)?)?;
+    }
     // ONNX Runtime copies the weights (initializers) into its own layout. Allocate the originals outside its memory
     // arena, because the arena would never release their memory.
     let builder = builder.with_device_allocated_initializers()?;
@@ -337,7 +312,7 @@ pub(crate) fn integer_tensor(
 }
 
 /// Returns the float outputs, which are the candidates for the embedding.
-pub(crate) fn float_outputs(session: &Session) -> Vec<Output> {
+pub(crate) fn float_outputs(session: &SharedSession) -> Vec<Output> {
     let is_float = |outlet: &&Outlet| {
         matches!(
             outlet.dtype().tensor_type(),

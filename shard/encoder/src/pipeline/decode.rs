@@ -20,6 +20,7 @@ use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload};
 use crate::EncoderConfig;
+use crate::cores::RunningTask;
 use crate::error::{deadline_exceeded, spawn_error};
 use crate::metrics::DECODE_SECONDS;
 
@@ -156,6 +157,7 @@ impl PipelineState {
             }
             Workload::Requests => None,
         };
+        let _task = RunningTask::new(self.workload.purpose(context.lane.flow));
         // The decoder calls the closure to reserve memory. Each call replaces the previous reservation.
         decoder.prepare(&request, file, context.deadline, &mut |bytes| {
             // Release the previous reservation first, or this thread could wait for memory that it holds itself.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_server::fair::{FairQuota, QuotaGuard};
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
 use self::state::{ACTIVITY_WINDOW, State};
 
@@ -116,16 +116,7 @@ impl<T> FairQueue<T> {
         batch_wait: Duration,
         is_ready: impl Fn(&T) -> bool,
     ) -> Option<Vec<(Lane, T)>> {
-        self.pop_locked(self.state.lock(), max_entries, batch_wait, is_ready)
-    }
-
-    fn pop_locked(
-        &self,
-        mut state: MutexGuard<'_, State<T>>,
-        max_entries: usize,
-        batch_wait: Duration,
-        is_ready: impl Fn(&T) -> bool,
-    ) -> Option<Vec<(Lane, T)>> {
+        let mut state = self.state.lock();
         let first_entry = loop {
             if state.is_closed {
                 return None;
@@ -156,23 +147,6 @@ impl<T> FairQueue<T> {
             self.changed.notify_one();
         }
         Some(batch)
-    }
-
-    /// Like [`FairQueue::pop`], but returns an empty batch if no entry arrives within `timeout`. Only for queues
-    /// without a per-tenant limit.
-    pub(crate) fn pop_within(
-        &self,
-        timeout: Duration,
-        max_entries: usize,
-        batch_wait: Duration,
-    ) -> Option<Vec<(Lane, T)>> {
-        let mut state = self.state.lock();
-        self.changed
-            .wait_while_for(&mut state, |state| state.lanes.is_empty() && !state.is_closed, timeout);
-        if state.lanes.is_empty() && !state.is_closed {
-            return Some(Vec::new());
-        }
-        self.pop_locked(state, max_entries, batch_wait, |_| true)
     }
 
     /// Wakes a blocked [`FairQueue::pop_ready`], so that it checks the lanes again.

@@ -24,13 +24,11 @@ use super::speed::{Engine, Run, Speed, SpeedTracker};
 use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
 use super::{EncoderCounters, Infer, Pipeline, Workload};
+use crate::cores::RunningTask;
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 
 /// How long a GPU worker waits for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
-/// A worker for background jobs closes its inference session (its loaded instance of the model) after
-/// being idle for this long.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The properties of a model that the pipeline needs.
 #[derive(Debug, Clone)]
@@ -45,8 +43,10 @@ pub(crate) struct ModelSetup {
     /// Whether inference shares the CPU cores with decoding. If so, both count toward a tenant's `decode_threads`
     /// limit.
     pub runs_on_cpu: bool,
-    /// The number of CPU threads per inference run.
+    /// The most CPU threads that share one inference run.
     pub threads: usize,
+    /// The number of runs that make progress at the same time.
+    pub parallel_runs: usize,
     /// The speed that was measured when the model was loaded.
     pub speed: Speed,
 }
@@ -117,7 +117,7 @@ impl Workers {
         };
         let engine = if setup.runs_on_cpu {
             Engine::Cpu {
-                sessions: sessions.len(),
+                sessions: setup.parallel_runs,
             }
         } else {
             Engine::Gpu { batch: setup.max_batch }
@@ -129,8 +129,8 @@ impl Workers {
             undecoded_queries: Arc::default(),
             id: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
-            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.runs_on_cpu),
-            max_waiting: sessions.len() * setup.max_batch,
+            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, setup.parallel_runs, setup.runs_on_cpu),
+            max_waiting: setup.parallel_runs * setup.max_batch,
             counters: Counters::default(),
             setup,
             pipeline,
@@ -245,20 +245,7 @@ impl ModelQueue {
         // The input of a GPU batch has tens of megabytes. The GPU would be idle during the page faults of a new buffer.
         let mut tensor = Vec::new();
 
-        loop {
-            let batch = if is_for_jobs {
-                self.waiting.pop_within(IDLE_TIMEOUT, self.setup.max_batch, batch_wait)
-            } else {
-                self.waiting.pop(self.setup.max_batch, batch_wait)
-            };
-            let Some(batch) = batch else { return };
-            // An empty batch means that no task arrived within `IDLE_TIMEOUT`.
-            if batch.is_empty() {
-                session.on_idle();
-                tensor = Vec::new();
-                continue;
-            }
-
+        while let Some(batch) = self.waiting.pop(self.setup.max_batch, batch_wait) {
             // Taking the batch has made room in the queue, so decoding can resume.
             self.wake_decoders();
             let (lanes, batch): (Vec<Lane>, Vec<InferenceTask>) = batch.into_iter().unzip();
@@ -267,9 +254,9 @@ impl ModelQueue {
             let _core_permit = if is_for_jobs && self.setup.runs_on_cpu {
                 let contexts = batch.iter().map(|task| &task.context);
                 let budget = &self.pipeline.config.background;
-                contexts.max_by_key(|context| context.deadline).and_then(|context| {
-                    budget.acquire_job_cores(context.lane.flow.tenant, self.setup.threads, context.deadline)
-                })
+                contexts
+                    .max_by_key(|context| context.deadline)
+                    .and_then(|context| budget.acquire_job_cores(context.lane.flow.tenant, 1, context.deadline))
             } else {
                 None
             };
@@ -307,8 +294,14 @@ impl ModelQueue {
             preprocessing.normalize(&input.pixels, tensor);
         }
 
+        let flows = batch.iter().map(|task| task.context.lane.flow);
+        let most_urgent_flow = flows
+            .max_by_key(|flow| flow.is_urgent)
+            .filter(|_| self.setup.runs_on_cpu);
+        let running_task = most_urgent_flow.map(|flow| RunningTask::new(self.pipeline.workload.purpose(flow)));
         let result = catch_unwind(AssertUnwindSafe(|| session.run(tensor, images)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
+        drop(running_task);
         let end = Instant::now();
         self.speed_tracker.lock().end_run(Run {
             start,

@@ -151,6 +151,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         max_batch,
         runs_on_cpu,
         threads: 1,
+        parallel_runs: workers.len(),
         speed,
     };
     Workers::start(pipeline, setup, workers).unwrap()

@@ -45,7 +45,8 @@ pub(crate) struct TextEncoder {
 }
 
 impl TextEncoder {
-    /// Loads and tests the encoder. `image_shape` (channels, height, width) is needed if the graph also encodes images.
+    /// Loads and tests the encoder, which embeds up to `workers` texts at once. `image_shape` (channels, height, width) is
+    /// needed if the graph also encodes images.
     ///
     /// # Errors
     /// Fails if a file is missing or invalid, or if the test fails.
@@ -54,6 +55,7 @@ impl TextEncoder {
         graph: &OnnxGraph,
         files: &TextEncoderFiles,
         execution: ExecutionOptions,
+        workers: usize,
         image_shape: [usize; 3],
     ) -> Result<Self, BoxError> {
         let tokenizer = read_tokenizer(graph, files)?;
@@ -81,18 +83,18 @@ impl TextEncoder {
             ))
         })?;
 
-        let mut session = TextSession::new(session?, settings.pooling, image_shape, token_table)?;
+        let session = TextSession::new(session?, settings.pooling, image_shape, token_table)?;
         let id = encoder_id(digest, &tokenizer, &settings.canonical_string(session.fixed_length));
         let tokenizer = TextTokenizer::new(
             parsed_tokenizer.map_err(tokens::invalid_tokenizer_error)?,
             settings,
             session.fixed_length,
         )?;
-        let dimension = run_self_test(&mut session, &tokenizer)?;
+        let dimension = run_self_test(&session, &tokenizer)?;
 
         let tokenizer = Arc::new(tokenizer);
         let worker_tokenizer = Arc::clone(&tokenizer);
-        let queue = TextQueue::start(dimension, move |text| {
+        let queue = TextQueue::start(dimension, workers, execution.threads, move |text| {
             let mut vector = session.run(&worker_tokenizer.tokenize(text)?)?;
             vector::normalize(&mut vector, dimension).map_err(|error| format!("the text encoder's output {error}"))?;
             Ok(vector)
@@ -155,7 +157,7 @@ fn encoder_id(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {
 /// Tests the encoder with a short text and a text of the maximum length, and returns the embedding dimension.
 ///
 /// If the graph has neither a fixed length nor an attention mask, also checks that padding does not change the result.
-fn run_self_test(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<usize, BoxError> {
+fn run_self_test(session: &TextSession, tokenizer: &TextTokenizer) -> Result<usize, BoxError> {
     let TextSettings {
         max_tokens,
         is_fixed_length,

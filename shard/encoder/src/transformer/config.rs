@@ -1,6 +1,7 @@
 //! Reads `config.json`. The file omits values that equal the defaults of the `transformers` library, so those defaults
 //! are repeated here. Layer sizes are derived from the tensor shapes.
 
+use omma_kernels::Activation;
 use serde_json::Value;
 
 /// A family of models.
@@ -21,18 +22,6 @@ impl Architecture {
     pub(crate) fn has_clip_text_encoder(self) -> bool {
         matches!(self, Self::Clip | Self::OwlVit)
     }
-}
-
-/// The activation function of a block's MLP.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Activation {
-    Gelu,
-    /// GELU, approximated with tanh.
-    TanhGelu,
-    /// GELU, approximated with a sigmoid.
-    QuickGelu,
-    /// Half of the first layer's outputs gate the other half (Shazeer 2020).
-    SwiGlu,
 }
 
 /// The hyperparameters of an encoder that cannot be derived from its tensors.

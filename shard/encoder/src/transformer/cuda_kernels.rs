@@ -8,13 +8,17 @@ use prost::Message;
 use super::tests::fixtures;
 use super::{Precision, onnx};
 use crate::ModelSource;
+use crate::inference::runtime;
 use crate::model::{Model, OnnxGraph};
 
 /// Returns the operators in a model's image encoder.
 fn operators(source: &ModelSource, precision: Precision) -> BTreeSet<String> {
     let bytes = match Model::read(source).unwrap().graph {
         OnnxGraph::Bytes(bytes) => bytes.to_vec(),
-        OnnxGraph::Safetensors(transformer, modality) => transformer.build_graph(modality, precision).unwrap().model,
+        OnnxGraph::Safetensors(transformer, modality) => {
+            let runtime = runtime::load(crate::tests::config().runtime_library.as_deref()).unwrap();
+            transformer.build_graph(modality, precision, &runtime).unwrap().model
+        }
         OnnxGraph::File(path) => std::fs::read(path).unwrap(),
     };
     onnx::Model::decode(&*bytes)
@@ -90,7 +94,7 @@ fn nightly_each_operator_for_a_gpu_has_a_cuda_kernel() {
         assert!(
             missing_kernels(&source, Precision::Int8)
                 .iter()
-                .any(|operator| operator == "MatMulIntegerToFloat"),
+                .any(|operator| operator == super::STEP_OPERATOR),
             "{source:?}"
         );
     }

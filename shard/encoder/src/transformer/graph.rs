@@ -6,6 +6,7 @@ use half::f16;
 use half::slice::HalfFloatSliceExt;
 use prost::Message;
 
+use super::fused::Step;
 use super::onnx::{self, Attribute, ValueInfo};
 
 /// The name of the in-memory external data file that holds a graph's weights.
@@ -17,7 +18,11 @@ const IR_VERSION: i64 = 9;
 /// The domain of ONNX Runtime's contrib operators.
 const CONTRIB_DOMAIN: &str = "com.microsoft";
 /// The contrib operators that Omma uses.
-const CONTRIB_OPERATORS: [&str; 4] = ["FastGelu", "MatMulIntegerToFloat", "MultiHeadAttention", "QuickGelu"];
+const CONTRIB_OPERATORS: [&str; 3] = ["FastGelu", "MultiHeadAttention", "QuickGelu"];
+/// The domain and the name of the custom operator for a [`Step`], and its attribute with the step's index.
+pub(crate) const STEP_DOMAIN: &str = "omma";
+pub(crate) const STEP_OPERATOR: &str = "Step";
+pub(crate) const STEP_INDEX: &str = "index";
 
 /// A finished graph. ONNX Runtime copies both buffers when it creates a session.
 pub(crate) struct BuiltGraph {
@@ -25,6 +30,8 @@ pub(crate) struct BuiltGraph {
     pub model: Vec<u8>,
     /// The content of [`WEIGHTS_FILE`].
     pub weights: Arc<[u8]>,
+    /// The steps to which the graph's custom nodes refer.
+    pub steps: Vec<Step>,
 }
 
 /// The name of a tensor in a graph: an input, a constant, or the output of a node. The default is the empty name, which
@@ -36,6 +43,7 @@ pub(super) struct Value(String);
 pub(super) struct GraphBuilder {
     graph: onnx::Graph,
     weights: Vec<u8>,
+    steps: Vec<Step>,
     /// Whether the graph computes in 16-bit floats. Its input and output are always 32-bit.
     is_float16: bool,
 }
@@ -50,8 +58,13 @@ impl GraphBuilder {
 
     /// Declares a float input. Dimensions that are `None` are dynamic.
     pub(super) fn input(&mut self, name: &str, shape: &[Option<usize>]) -> Value {
-        self.graph.inputs.push(ValueInfo::floats(name, shape));
-        self.cast(Value(name.to_owned()), onnx::FLOAT16)
+        let input = self.typed_input(name, onnx::FLOAT, shape);
+        self.cast(input, onnx::FLOAT16)
+    }
+
+    pub(super) fn typed_input(&mut self, name: &str, data_type: i32, shape: &[Option<usize>]) -> Value {
+        self.graph.inputs.push(ValueInfo::tensor(name, data_type, shape));
+        Value(name.to_owned())
     }
 
     /// Casts between 16-bit and 32-bit floats. Does nothing in a 32-bit graph.
@@ -98,6 +111,31 @@ impl GraphBuilder {
             .to_owned(),
         });
         Value(output)
+    }
+
+    /// Adds a node that computes `step`, and has `N` results.
+    pub(super) fn step<const N: usize>(&mut self, step: Step, x: &Value, second_input: Option<&Value>) -> [Value; N] {
+        let index = self.steps.len();
+        let outputs = std::array::from_fn(|output| format!("{STEP_OPERATOR}{index}.{output}"));
+        self.steps.push(step);
+        self.graph.nodes.push(onnx::Node {
+            inputs: std::iter::once(x)
+                .chain(second_input)
+                .map(|input| input.0.clone())
+                .collect(),
+            outputs: outputs.to_vec(),
+            op_type: STEP_OPERATOR.to_owned(),
+            attributes: vec![Attribute::int(STEP_INDEX, index as i64)],
+            domain: STEP_DOMAIN.to_owned(),
+        });
+        outputs.map(Value)
+    }
+
+    /// Multiplies `x` by the transpose of `weights`, which has a row of `input_width` values for each output.
+    pub(super) fn matmul(&mut self, x: &Value, weights: &[f32], input_width: usize) -> Value {
+        let shape = [input_width, weights.len() / input_width];
+        let weights = self.float_constant(&shape, &transpose(weights, input_width));
+        self.op("MatMul", &[x, &weights])
     }
 
     pub(super) fn reshape(&mut self, x: &Value, shape: &[i64]) -> Value {
@@ -169,17 +207,23 @@ impl GraphBuilder {
     /// Finishes the graph. `embeddings` has the shape `[batch, tokens, dimension]`, and is flattened to one row for each
     /// input. Only a detector returns more than one token.
     pub(super) fn finish(mut self, embeddings: &Value) -> BuiltGraph {
-        const OUTPUT: &str = "embedding";
         let embeddings = self.cast(embeddings.clone(), onnx::FLOAT);
         self.op("Flatten", &[&embeddings]);
+        self.finish_with_last_node("embedding", onnx::FLOAT)
+    }
+
+    /// Finishes the graph. Its output, `name`, is the matrix that its last node computes.
+    pub(super) fn finish_with_last_node(mut self, name: &str, data_type: i32) -> BuiltGraph {
         if let Some(node) = self.graph.nodes.last_mut() {
-            node.outputs = vec![OUTPUT.to_owned()];
+            node.outputs = vec![name.to_owned()];
         }
-        self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
+        self.graph
+            .outputs
+            .push(ValueInfo::tensor(name, data_type, &[None, None]));
         self.graph.name = "omma".to_owned();
 
         // The empty domain is the domain of the standard ONNX operators.
-        let operator_sets = [("", OPSET), (CONTRIB_DOMAIN, 1)];
+        let operator_sets = [("", OPSET), (CONTRIB_DOMAIN, 1), (STEP_DOMAIN, 1)];
         let opset_import = operator_sets
             .map(|(domain, version)| onnx::OperatorSet {
                 domain: domain.to_owned(),
@@ -194,6 +238,39 @@ impl GraphBuilder {
         BuiltGraph {
             model: model.encode_to_vec(),
             weights: self.weights.into(),
+            steps: self.steps,
+        }
+    }
+}
+
+/// Swaps rows and columns of a matrix with `columns` columns.
+pub(super) fn transpose<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
+    // The number of rows that are processed together, so that they stay in the CPU cache.
+    const BAND_ROWS: usize = 32;
+    let rows = matrix.len() / columns;
+    let mut result = vec![T::default(); matrix.len()];
+    for (band, first_row) in matrix.chunks(BAND_ROWS * columns).zip((0..).step_by(BAND_ROWS)) {
+        let end = first_row + band.len() / columns;
+        for (column, output) in result.chunks_exact_mut(rows).enumerate() {
+            for (row, value) in output[first_row..end].iter_mut().enumerate() {
+                *value = band[row * columns + column];
+            }
+        }
+    }
+    result
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn rows_become_columns(rows in 1usize..80, columns in 1usize..9) {
+            let result = transpose(&(0..rows * columns).collect::<Vec<_>>(), columns);
+            prop_assert!(result.iter().enumerate().all(|(index, n)| *n == index % rows * columns + index / rows));
         }
     }
 }

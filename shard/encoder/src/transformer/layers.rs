@@ -1,12 +1,15 @@
 //! The layers of a transformer (Vaswani et al. 2017), with normalization before attention and before the MLP.
 //!
 //! Activations have the shape `[batch, tokens, width]`. A layer's name is the name of its weight tensor in the
-//! checkpoint, without the suffix `.weight`.
+//! checkpoint, without the suffix `.weight`. These layers compute in floats, and `fused` has the 8-bit blocks.
 
-use super::config::{Activation, Hyperparameters};
+use omma_kernels::{Activation, Multiplier};
+
+use super::config::{Architecture, Hyperparameters};
+use super::fused::Step;
 use super::graph::{GraphBuilder, Value};
 use super::onnx::Attribute;
-use super::quantize::{Matrix, Operand, Precision};
+use super::precision::Precision;
 use super::safetensors::Tensors;
 use super::{Modality, Transformer};
 use crate::error::BoxError;
@@ -33,7 +36,7 @@ pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
 /// Selects the tokens that the last block computes and returns. If the embedding is taken from a single token, the last
 /// block saves time by computing only that token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OutputTokens {
+pub(crate) enum OutputTokens {
     All,
     First,
     Last,
@@ -43,26 +46,35 @@ pub(super) enum OutputTokens {
 pub(super) struct EncoderBuilder<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
-    pub precision: Precision,
+    /// The integer product of the blocks, if their precision is 8 bits.
+    multiplier: Option<Multiplier<'a>>,
     pub config: Hyperparameters,
     /// Whether a token only attends to itself and earlier ones.
-    is_causal: bool,
+    pub is_causal: bool,
+    /// Whether the input is a padded text, many of whose tokens become equal.
+    is_padded: bool,
 }
 
 impl<'a> EncoderBuilder<'a> {
-    pub(super) fn new(model: &'a Transformer, modality: Modality, precision: Precision) -> Self {
+    pub(super) fn new(
+        model: &'a Transformer,
+        modality: Modality,
+        precision: Precision,
+        multiplier: Option<Multiplier<'a>>,
+    ) -> Self {
         let architecture = model.architecture();
         let is_text = modality == Modality::Text;
         Self {
             graph: GraphBuilder::new(precision == Precision::Float16),
             tensors: &model.tensors,
-            precision,
+            multiplier,
             config: if is_text {
                 model.config.text
             } else {
                 model.config.vision
             },
             is_causal: is_text && architecture.has_clip_text_encoder(),
+            is_padded: is_text && architecture == Architecture::Siglip,
         }
     }
 
@@ -88,24 +100,11 @@ impl<'a> EncoderBuilder<'a> {
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    /// Prepares `x` as the input of the linear layer `name`, by quantizing it if the precision is 8 bits. The result
-    /// can be reused for other layers of the same width.
-    fn prepare_operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
-        let [_, input_width] = self.tensors.shape(&format!("{name}.weight"))?;
-        Ok(Operand::new(&mut self.graph, x, input_width, self.precision))
-    }
-
-    pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, BoxError> {
+    pub(super) fn linear(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
         let weights = format!("{name}.weight");
         let [_, input_width] = self.tensors.shape(&weights)?;
         let tensor = self.tensors.read(&weights)?;
-        let product = x.matmul(
-            &mut self.graph,
-            &Matrix {
-                values: &tensor.values,
-                input_width,
-            },
-        );
+        let product = self.graph.matmul(x, &tensor.values, input_width);
         self.apply_if_present("Add", product, &format!("{name}.bias"))
     }
 
@@ -117,17 +116,20 @@ impl<'a> EncoderBuilder<'a> {
             .op_with("MultiHeadAttention", &[queries, keys, values], [heads, causal])
     }
 
-    pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
+    /// Returns the names of the two linear layers of the MLP `name`.
+    pub(super) fn mlp_layers(&self, name: &str) -> [String; 2] {
         let is_gated = self.config.activation == Activation::SwiGlu;
         let names = if is_gated {
             ["weights_in", "weights_out"]
         } else {
             ["fc1", "fc2"]
         };
-        let [first_layer, second_layer] = names.map(|layer| format!("{name}.{layer}"));
+        names.map(|layer| format!("{name}.{layer}"))
+    }
 
-        let x = self.prepare_operand(x, &first_layer)?;
-        let x = self.linear(&x, &first_layer)?;
+    pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
+        let [first_layer, second_layer] = self.mlp_layers(name);
+        let x = self.linear(x, &first_layer)?;
         let [_, width] = self.tensors.shape(&format!("{second_layer}.weight"))?;
         let x = match self.config.activation {
             Activation::Gelu => self.graph.op("Gelu", &[&x]),
@@ -146,14 +148,13 @@ impl<'a> EncoderBuilder<'a> {
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
-        let x = self.prepare_operand(&x, &second_layer)?;
         self.linear(&x, &second_layer)
     }
 
     /// Applies all blocks, which are named `{prefix}.0`, `{prefix}.1` and so on.
     pub(super) fn blocks(
         &mut self,
-        x: Value,
+        mut x: Value,
         prefix: &str,
         names: &BlockNames,
         output: OutputTokens,
@@ -164,14 +165,34 @@ impl<'a> EncoderBuilder<'a> {
         };
         // Block 0 is assumed to exist. If it does not, building it reports which tensor is missing.
         let last_index = (1..).take_while(block_exists).count();
-        (0..=last_index).try_fold(x, |x, index| {
-            self.block(
-                &x,
-                &format!("{prefix}.{index}"),
-                names,
-                if index == last_index { output } else { OutputTokens::All },
-            )
-        })
+
+        let mut counts = None;
+        for index in 0..=last_index {
+            let block = format!("{prefix}.{index}");
+            let output = if index == last_index { output } else { OutputTokens::All };
+            let Some(multiplier) = self.multiplier else {
+                x = self.block(&x, &block, names, output)?;
+                continue;
+            };
+            // The first block makes the padding tokens equal. Later ones add hardly any more copies.
+            if self.is_padded && index == 1 {
+                let [tokens, token_counts] = self.graph.step(Step::Merge, &x, None);
+                x = tokens;
+                counts = Some(token_counts);
+            }
+            x = self.fused_block((&x, counts.as_ref()), &block, names, output, multiplier)?;
+        }
+        Ok(x)
+    }
+
+    /// Returns the `output` tokens of `x`.
+    pub(super) fn select(&mut self, x: &Value, output: OutputTokens) -> Value {
+        const TOKEN_AXIS: i64 = 1;
+        match output {
+            OutputTokens::All => x.clone(),
+            OutputTokens::First => self.graph.slice(x, TOKEN_AXIS, 0, 1),
+            OutputTokens::Last => self.graph.slice(x, TOKEN_AXIS, -1, i64::MAX),
+        }
     }
 
     fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: OutputTokens) -> Result<Value, BoxError> {
@@ -179,23 +200,10 @@ impl<'a> EncoderBuilder<'a> {
         let [query_projection, key_projection, value_projection, output_projection] = names.attention.map(name);
 
         let normed = self.layer_norm(x, &name(names.norms[0]))?;
-        let all_tokens = self.prepare_operand(&normed, &key_projection)?;
-        let keys = self.linear(&all_tokens, &key_projection)?;
-        let values = self.linear(&all_tokens, &value_projection)?;
+        let keys = self.linear(&normed, &key_projection)?;
+        let values = self.linear(&normed, &value_projection)?;
         // Keys and values are needed for all tokens, but queries only for the tokens that the block returns.
-        let (x, query_tokens) = match output {
-            OutputTokens::All => (x.clone(), all_tokens),
-            OutputTokens::First | OutputTokens::Last => {
-                // The range to keep along the token axis (axis 1). As in Python, the index -1 is the last token.
-                let (start, end) = if output == OutputTokens::First {
-                    (0, 1)
-                } else {
-                    (-1, i64::MAX)
-                };
-                let [x, normed] = [x, &normed].map(|tokens| self.graph.slice(tokens, 1, start, end));
-                (x, self.prepare_operand(&normed, &query_projection)?)
-            }
-        };
+        let [x, query_tokens] = [x, &normed].map(|tokens| self.select(tokens, output));
         let queries = self.linear(&query_tokens, &query_projection)?;
 
         // A causal encoder computes either all tokens or only the last token. The last token may attend to every
@@ -204,7 +212,6 @@ impl<'a> EncoderBuilder<'a> {
             [&queries, &keys, &values],
             self.is_causal && output == OutputTokens::All,
         );
-        let attended = self.prepare_operand(&attended, &output_projection)?;
         let attended = self.linear(&attended, &output_projection)?;
         let attended = self.apply_if_present("Mul", attended, &name("layer_scale1.lambda1"))?;
         let x = self.graph.op("Add", &[&x, &attended]);

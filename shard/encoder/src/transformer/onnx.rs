@@ -6,6 +6,7 @@ use prost::Message;
 pub(super) const FLOAT: i32 = 1;
 pub(super) const UINT8: i32 = 2;
 pub(super) const INT8: i32 = 3;
+pub(super) const INT32: i32 = 6;
 pub(super) const INT64: i32 = 7;
 pub(super) const FLOAT16: i32 = 10;
 /// The value of `TensorProto.DataLocation` for a tensor whose data is in a separate file.
@@ -178,8 +179,8 @@ impl Attribute {
 }
 
 impl ValueInfo {
-    /// Describes a float tensor. Dimensions that are `None` are dynamic.
-    pub(super) fn floats(name: &str, shape: &[Option<usize>]) -> Self {
+    /// Describes a tensor. Dimensions that are `None` are dynamic.
+    pub(super) fn tensor(name: &str, elem_type: i32, shape: &[Option<usize>]) -> Self {
         let dims = shape
             .iter()
             .map(|dim| Dimension {
@@ -187,7 +188,7 @@ impl ValueInfo {
             })
             .collect();
         let tensor = Some(TensorType {
-            elem_type: FLOAT,
+            elem_type,
             shape: Some(Shape { dims }),
         });
         Self {

@@ -7,6 +7,7 @@ use omma_common::error::ApiError;
 use serde_json::Value;
 
 use super::Precision::{self, Float, Float16, Int8};
+use crate::cores::{Purpose, RunningTask};
 use crate::inference::runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession};
 use crate::model::Model;
@@ -47,13 +48,19 @@ fn replace(old: &str, new: &str) -> impl FnOnce(&mut Vec<u8>) {
     }
 }
 
-/// Changes one bit of a tensor.
-fn flip_bit(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
+/// Applies `change` to the data of a tensor.
+fn change_tensor(tensor: &str, change: impl FnOnce(&mut [u8])) -> impl FnOnce(&mut Vec<u8>) {
     move |bytes| {
         let start = 8 + u64::from_le_bytes(bytes[..8].try_into().unwrap()) as usize;
         let header: Value = serde_json::from_slice(&bytes[8..start]).unwrap();
-        bytes[start + header[tensor]["data_offsets"][0].as_u64().unwrap() as usize] ^= 1;
+        let [from, to] = [0, 1].map(|end| start + header[tensor]["data_offsets"][end].as_u64().unwrap() as usize);
+        change(&mut bytes[from..to]);
     }
+}
+
+/// Changes one bit of a tensor.
+fn flip_bit(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
+    change_tensor(tensor, |data| data[0] ^= 1)
 }
 
 #[tokio::test]
@@ -125,12 +132,51 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
             .unwrap()
             .remove(0);
         let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(image).collect();
+        let _task = RunningTask::new(Purpose::Query);
         let together = open(3).unwrap().run(&batch, 3).unwrap();
         assert!(together.iter().flatten().all(|number| number.is_finite()), "{name}");
         assert!(
             alone.iter().zip(&together[1]).all(|(a, b)| (a - b).abs() < 1e-4),
             "{name}: {alone:?} {together:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn an_embedding_does_not_depend_on_other_requests() {
+    let encoder = start(&fixtures().join("siglip"), Int8).unwrap();
+    let image = bytes::Bytes::from(std::fs::read(fixtures().join("picture.png")).unwrap());
+    let model = encoder.default_model();
+    // A query on an idle node is spread over the cores. Background texts are neither spread nor cached.
+    let text_alone = model.embed_text("a dog", 0, deadline()).await.unwrap().embedding;
+    let image_alone = encoder.embed(image.clone()).await.unwrap();
+
+    let client = async |client: usize| {
+        for round in 0..20 {
+            let other_text = "a cat ".repeat(1 + client * round);
+            model.embed_text(&other_text, 0, deadline()).await.unwrap();
+            let text = model.embed_text_in_background("a dog", deadline()).await.unwrap();
+            assert_eq!(text.embedding, text_alone);
+            assert_eq!(encoder.embed(image.clone()).await.unwrap(), image_alone);
+        }
+    };
+    futures::future::join_all((0..6).map(client)).await;
+}
+
+#[tokio::test]
+async fn merged_padding_keeps_its_weight() {
+    // Without position embeddings, all padding tokens are equal.
+    let positions = change_tensor("text_model.embeddings.position_embedding.weight", |data| data.fill(0));
+    let folder = modified_copy("siglip", "model.safetensors", positions);
+    let [exact, merged] = [Float, Int8].map(|precision| start(folder.path(), precision).unwrap());
+    for text in ["dog", "a photo of a dog"] {
+        let embed = async |encoder: &Encoder| {
+            let embedded = encoder.default_model().embed_text(text, 0, deadline()).await;
+            embedded.unwrap().embedding.unwrap()
+        };
+        let products = embed(&exact).await.into_iter().zip(embed(&merged).await);
+        let cosine: f32 = products.map(|(a, b)| a * b).sum();
+        assert!(cosine > 0.999, "{text}: {cosine}");
     }
 }
 
@@ -183,6 +229,14 @@ fn errors_say_what_is_wrong_with_the_files() {
         (
             modified_copy("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")),
             "no tensor encoder.layer.1.mlp.fc1",
+        ),
+        (
+            modified_copy(
+                "dinov2",
+                weights,
+                change_tensor("encoder.layer.0.mlp.fc1.weight", |data| data[..4].fill(0xff)),
+            ),
+            "a weight is infinite or not a number",
         ),
         (
             modified_copy("dinov2", weights, replace("\"F32\"", "\"I32\"")),

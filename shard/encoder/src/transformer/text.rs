@@ -9,7 +9,6 @@ use super::Transformer;
 use super::config::Architecture;
 use super::graph::BuiltGraph;
 use super::layers::{CLIP_BLOCK, EncoderBuilder, OutputTokens};
-use super::quantize::Operand;
 use crate::error::BoxError;
 
 pub(super) const TOKEN_EMBEDDINGS: &str = "text_model.embeddings.token_embedding.weight";
@@ -21,10 +20,7 @@ pub(super) fn build_graph(mut layers: EncoderBuilder<'_>, architecture: Architec
     let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
     let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, OutputTokens::Last)?;
     let x = layers.layer_norm(&x, "text_model.final_layer_norm")?;
-    let x = layers.linear(
-        &Operand::Floats(x),
-        if is_clip { "text_projection" } else { "text_model.head" },
-    )?;
+    let x = layers.linear(&x, if is_clip { "text_projection" } else { "text_model.head" })?;
     Ok(layers.graph.finish(&x))
 }
 

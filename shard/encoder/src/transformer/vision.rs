@@ -2,11 +2,10 @@
 //! `[batch, 3, height, width]`.
 
 use super::config::Architecture;
+use super::detector;
 use super::graph::{BuiltGraph, Value};
 use super::layers::{BlockNames, CLIP_BLOCK, EncoderBuilder, OutputTokens};
 use super::onnx::Attribute;
-use super::quantize::{Matrix, Operand};
-use super::{Precision, detector};
 use crate::error::BoxError;
 
 const DINO_BLOCK: BlockNames = BlockNames {
@@ -61,7 +60,7 @@ pub(super) fn build_graph(
             let x = layers.layer_norm(&x, "vision_model.pre_layrnorm")?;
             let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, OutputTokens::First)?;
             let x = layers.layer_norm(&x, "vision_model.post_layernorm")?;
-            layers.linear(&Operand::Floats(x), "visual_projection")?
+            layers.linear(&x, "visual_projection")?
         }
         Architecture::Dinov2 => {
             let x = layers.embed_patches(size, &DINO_EMBEDDING)?;
@@ -114,13 +113,7 @@ impl EncoderBuilder<'_> {
             )
             .into());
         }
-        let x = Operand::Floats(x).matmul(
-            &mut self.graph,
-            &Matrix {
-                values: &kernel,
-                input_width,
-            },
-        );
+        let x = self.graph.matmul(&x, &kernel, input_width);
         let x = self.apply_if_present("Add", x, &format!("{}.bias", names.patches))?;
 
         let (positions, class_token) = self.positions(names, channels, [rows, columns])?;
@@ -194,7 +187,6 @@ impl EncoderBuilder<'_> {
     /// applied to the query, and the value weights to the weighted mean of the tokens. The key bias is the same for all
     /// tokens, so the softmax cancels it.
     fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, BoxError> {
-        self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
         let [_, input_width] = self.tensors.shape(&weights)?;
         let weights = self.tensors.read(&weights)?.values;
@@ -221,13 +213,7 @@ impl EncoderBuilder<'_> {
         });
 
         // Project the query, divide it by the square root of the head size, and apply the key weights to it.
-        let query = Operand::Floats(probe).matmul(
-            graph,
-            &Matrix {
-                values: query_weights,
-                input_width,
-            },
-        );
+        let query = graph.matmul(&probe, query_weights, input_width);
         let query = graph.op("Add", &[&query, &query_bias]);
         let scale = (heads as f32 / input_width as f32).sqrt();
         let query = graph.reshape(&query, &[heads, 1, -1]);
@@ -246,7 +232,7 @@ impl EncoderBuilder<'_> {
         let x = graph.reshape(&x, &[0, 1, -1]);
         let x = graph.op("Add", &[&x, &value_bias]);
 
-        let x = self.linear(&Operand::Floats(x), &format!("{head}.attention.out_proj"))?;
+        let x = self.linear(&x, &format!("{head}.attention.out_proj"))?;
         let normed = self.layer_norm(&x, &format!("{head}.layernorm"))?;
         let mlp_output = self.mlp(&normed, &format!("{head}.mlp"))?;
         Ok(self.graph.op("Add", &[&x, &mlp_output]))

@@ -75,10 +75,6 @@ impl Infer for FallbackSession {
         Ok(embeddings)
     }
 
-    fn on_idle(&mut self) {
-        self.cpu.on_idle();
-    }
-
     fn is_fallback(&self) -> bool {
         self.gpu.failure_reason().is_some()
     }

@@ -122,11 +122,8 @@ impl<T> State<T> {
     /// 1. The threads of this queue that the tenant occupies.
     /// 2. The tenant's entries in progress, including those in `running_elsewhere`.
     ///
-    /// In two cases, the second count only includes entries that need the same models as `lane`:
-    ///
-    /// - No other tenant is active.
-    /// - The entry is a query, and the tenant has no other query in progress. The query then need not wait for the
-    ///   tenant's writes that use another, slower model.
+    /// While no other tenant is active, the second count only includes entries that need the same models as `lane`. It
+    /// does not apply to a tenant's only query, which thus need not wait for the inference of the tenant's writes.
     fn may_start(&self, lane: Lane, max_per_tenant: usize, now: Instant) -> bool {
         let flow = lane.flow;
         let is_only_tenant = !self.last_served.is_other_tenant_active(flow.tenant, now);
@@ -146,12 +143,11 @@ impl<T> State<T> {
         }
 
         let is_only_query = flow.is_urgent && !self.in_progress(flow.tenant).any(|other| other.flow.is_urgent);
-        let is_limit_per_model = is_only_tenant || is_only_query;
         let entries = self
             .in_progress(flow.tenant)
-            .filter(|other| other.model_set_id == lane.model_set_id || !is_limit_per_model)
+            .filter(|other| other.model_set_id == lane.model_set_id || !is_only_tenant)
             .count();
-        entries < limit
+        is_only_query || entries < limit
     }
 
     fn in_progress(&self, tenant: u64) -> impl Iterator<Item = &Lane> {

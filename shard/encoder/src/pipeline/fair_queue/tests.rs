@@ -301,14 +301,7 @@ fn lanes_that_are_not_ready_are_skipped() {
         queue.pop_ready(2, Duration::ZERO, |entry| *entry == "quick").unwrap(),
         [(flow(2), "quick")]
     );
-    let pop_with_timeout = || {
-        queue
-            .pop_within(Duration::from_millis(1), 1, Duration::ZERO)
-            .map(|taken| taken.len())
-    };
-    assert_eq!([pop_with_timeout(), pop_with_timeout()], [Some(1), Some(0)]);
-    queue.close();
-    assert_eq!(pop_with_timeout(), None);
+    assert_eq!(queue.pop(1, Duration::ZERO).unwrap(), [(flow(1), "slow")]);
 }
 
 #[test]

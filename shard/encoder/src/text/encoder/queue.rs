@@ -1,5 +1,4 @@
-//! The request queue of a text encoder, and its worker thread. There is only one worker, because each worker would
-//! need its own ONNX Runtime session, whose token embedding table can take gigabytes.
+//! The request queue of a text encoder, and its worker threads.
 //!
 //! A *flow* is the unit of fair queuing in the encoder: either the queries ("urgent") or the writes of one tenant.
 
@@ -15,6 +14,7 @@ use quick_cache::sync::Cache;
 use tokio::sync::oneshot;
 
 use crate::MAX_TEXT_BYTES;
+use crate::cores::{PendingQuery, Purpose, RunningTask};
 use crate::error::{BoxError, queue_full, spawn_error};
 use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::latest_start::LatestStart;
@@ -33,31 +33,37 @@ struct TextRequest {
     _reservation: QuotaGuard,
 }
 
-/// The queue and cache of a text encoder. Dropping it blocks until the worker has stopped and freed the encoder.
+/// The queue and cache of a text encoder. Dropping it blocks until the workers have stopped and freed the encoder.
 pub(super) struct TextQueue {
     pending_requests: Arc<FairQueue<TextRequest>>,
     capacity: Arc<FairQuota>,
     pub(super) embedding_cache: Arc<Cache<String, Vec<f32>>>,
-    thread: Option<JoinHandle<()>>,
+    /// The most threads that share the work on one text.
+    threads_per_text: usize,
+    workers: Vec<JoinHandle<()>>,
 }
 
 impl TextQueue {
-    /// Starts the thread. `infer` returns embeddings of this `dimension`.
+    /// Starts `workers` threads. `infer` returns embeddings of this `dimension`.
     pub(super) fn start(
         dimension: usize,
-        mut infer: impl FnMut(&str) -> Result<Vec<f32>, BoxError> + Send + 'static,
+        workers: usize,
+        threads_per_text: usize,
+        infer: impl Fn(&str) -> Result<Vec<f32>, BoxError> + Send + Sync + 'static,
     ) -> Result<Self, ApiError> {
         let embedding_cache = Arc::new(Cache::new(
             CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES),
         ));
-        let max_running_per_tenant = 1;
-        let pending_requests = Arc::new(FairQueue::new(max_running_per_tenant));
-        let queue = Arc::clone(&pending_requests);
         let cache = Arc::clone(&embedding_cache);
 
-        let handle_request = move |flow: Flow, request: TextRequest| {
-            let mut compute = || {
+        let handle_request = Arc::new(move |flow: Flow, request: TextRequest| {
+            let compute = || {
                 request.latest_start.check()?;
+                let _task = RunningTask::new(if flow.is_urgent {
+                    Purpose::Query
+                } else {
+                    Purpose::Background
+                });
                 catch_unwind(AssertUnwindSafe(|| infer(&request.text)))
                     .unwrap_or_else(|_| Err("the runtime panicked".into()))
                     .map_err(|error| ApiError::new(Reason::Internal, format!("the text could not be encoded: {error}")))
@@ -71,18 +77,24 @@ impl TextQueue {
                 };
                 let _ = request.sender.send(embedding);
             }
-        };
+        });
 
-        let thread = std::thread::Builder::new()
-            .name("omma-text".to_owned())
-            .spawn(move || queue.serve(handle_request));
-        let capacity = FairQuota::new(MAX_QUEUED_TEXTS);
-        Ok(Self {
-            pending_requests,
-            capacity,
+        let mut queue = Self {
+            pending_requests: Arc::new(FairQueue::new(workers)),
+            capacity: FairQuota::new(MAX_QUEUED_TEXTS),
             embedding_cache,
-            thread: Some(thread.map_err(spawn_error)?),
-        })
+            threads_per_text,
+            workers: Vec::new(),
+        };
+        for index in 0..workers {
+            let requests = Arc::clone(&queue.pending_requests);
+            let handle_request = Arc::clone(&handle_request);
+            let worker = std::thread::Builder::new()
+                .name(format!("omma-text-{index}"))
+                .spawn(move || requests.serve(&*handle_request));
+            queue.workers.push(worker.map_err(spawn_error)?);
+        }
+        Ok(queue)
     }
 
     /// Embeds `text`. Only urgent flows, which carry search queries, use the cache.
@@ -106,6 +118,7 @@ impl TextQueue {
         let _reservation = flow
             .try_reserve(&self.capacity, 1)
             .ok_or_else(|| queue_full(MAX_QUEUED_TEXTS, "texts that wait for a model", None))?;
+        let _claim = flow.is_urgent.then(|| PendingQuery::new(self.threads_per_text));
         self.pending_requests.push(
             flow.into(),
             deadline,
@@ -127,8 +140,8 @@ impl TextQueue {
 impl Drop for TextQueue {
     fn drop(&mut self) {
         self.pending_requests.close();
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
+        for worker in self.workers.drain(..) {
+            let _ = worker.join();
         }
     }
 }
@@ -141,23 +154,36 @@ mod tests {
 
     #[tokio::test]
     async fn a_background_text_is_not_cached() {
-        let queue = TextQueue::start(1, |_: &str| Ok(vec![1.0])).unwrap();
+        let queue = TextQueue::start(1, 1, 1, |_: &str| Ok(vec![1.0])).unwrap();
         let deadline = Deadline::after(Duration::from_secs(60));
         assert_eq!(queue.embed("dog".into(), Flow::DEFAULT, deadline).await.unwrap(), [1.0]);
         assert!(queue.embedding_cache.is_empty());
     }
 
     #[tokio::test]
+    async fn one_tenants_texts_run_on_all_workers_at_once() {
+        let barrier = std::sync::Barrier::new(3);
+        let wait_for_the_others = move |_: &str| Ok(vec![f32::from(barrier.wait().is_leader())]);
+        // Dropping the queue would block if the workers were stuck at the barrier.
+        let queue = Box::leak(Box::new(TextQueue::start(1, 3, 1, wait_for_the_others).unwrap()));
+        let deadline = Deadline::after(Duration::from_secs(60));
+        let texts = ["a", "b", "c"].map(|text| queue.embed(text.into(), Flow::DEFAULT, deadline));
+        let results = futures::future::try_join_all(texts).await.unwrap();
+        assert_eq!(results.concat().iter().sum::<f32>(), 1.0);
+    }
+
+    #[tokio::test]
     async fn a_text_overtakes_another_tenants_backlog_even_if_it_contains_the_same_text() {
         let (release, blocker) = std::sync::mpsc::channel::<()>();
-        let mut runs = 0.0;
+        let state = parking_lot::Mutex::new((blocker, 0.0));
         // The fake encoder blocks until `release` is dropped. Its "embedding" is the sequence number of the run.
         let count_runs = move |_: &str| {
+            let (blocker, runs) = &mut *state.lock();
             let _ = blocker.recv_timeout(Duration::from_secs(60));
-            runs += 1.0;
-            Ok(vec![runs])
+            *runs += 1.0;
+            Ok(vec![*runs])
         };
-        let queue = TextQueue::start(1, count_runs).unwrap();
+        let queue = TextQueue::start(1, 1, 1, count_runs).unwrap();
         let deadline = Deadline::after(Duration::from_secs(60));
         let flow = |tenant| Flow {
             tenant,

@@ -1,19 +1,20 @@
 //! Runs the ONNX graph of a text encoder, which turns tokens into a vector. Graphs differ in the inputs that they take,
 //! so the role of each input is inferred from its name, type and shape.
 
-use ort::session::{Session, SessionInputValue};
-use ort::value::{Tensor, TensorElementType};
+use ort::session::SessionInputValue;
+use ort::value::{DynValue, Tensor, TensorElementType};
 
 use super::settings::TokenPooling;
 use super::tokens::Tokens;
 use crate::error::BoxError;
 use crate::inference::embedding_output::{EmbeddingOutput, Pooling, TEXT_OUTPUT_NAMES};
 use crate::inference::session::{extract_floats, float_outputs, integer_tensor, is_integer, shape};
+use crate::inference::shared::SharedSession;
 use crate::transformer::TokenTable;
 
 /// An ONNX Runtime session of a text encoder, with a description of its inputs and its output.
 pub(super) struct TextSession {
-    session: Session,
+    session: SharedSession,
     inputs: Vec<Input>,
     embedding_output: EmbeddingOutput,
     pooling: TokenPooling,
@@ -47,7 +48,7 @@ impl TextSession {
     /// # Errors
     /// Fails if the graph needs an unknown input, or has no output that is an embedding.
     pub(super) fn new(
-        session: Session,
+        session: SharedSession,
         pooling: TokenPooling,
         image_shape: [usize; 3],
         token_table: Option<TokenTable>,
@@ -110,7 +111,7 @@ impl TextSession {
     }
 
     /// Embeds one text. The vector is not normalized.
-    pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
+    pub(super) fn run(&self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
         let build_tensor = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
                 InputRole::TokenIds => integer_tensor(input.data_type, &tokens.ids),
@@ -131,12 +132,14 @@ impl TextSession {
             .map(|input| Ok((input.name.as_str(), build_tensor(input)?)))
             .collect();
 
-        let outputs = self.session.run(inputs?)?;
-        let (shape, values) = extract_floats(
-            outputs
-                .get(&self.embedding_output.name)
-                .ok_or("the output is missing")?,
-        )?;
+        self.session.run(&inputs?, &self.embedding_output.name, |output| {
+            self.pool(output, tokens)
+        })
+    }
+
+    /// Extracts the embedding of `tokens` from the graph's `output`.
+    fn pool(&self, output: &DynValue, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
+        let (shape, values) = extract_floats(output)?;
         // `Pooling::FirstToken` means that the output has one vector per token, of which the first is used by default.
         // If the model's configuration asks for mean pooling, combine the vectors of all tokens instead.
         if let (Pooling::FirstToken, TokenPooling::Mean) = (self.embedding_output.pooling, self.pooling) {

@@ -6,14 +6,13 @@ use crate::error::BoxError;
 use crate::transformer::graph::Value;
 use crate::transformer::layers::{CLIP_BLOCK, EncoderBuilder, OutputTokens};
 use crate::transformer::onnx::Attribute;
-use crate::transformer::quantize::Operand;
 use crate::transformer::vision::CLIP_EMBEDDING;
 
 /// Returns the predictions for images of `size`, given as height and width. Their shape is `[batch, patches, 6 +
 /// dimension]`. Each row has the center, width and height of a box, the shift and the scale of its logits, and the
 /// embedding of its object.
 pub(in crate::transformer) fn predict(layers: &mut EncoderBuilder<'_>, size: [usize; 2]) -> Result<Value, BoxError> {
-    let features = Operand::Floats(patch_features(layers, size)?);
+    let features = patch_features(layers, size)?;
     let boxes = box_head(layers, &features, size)?;
     let shift = layers.linear(&features, "class_head.logit_shift")?;
     let scale = layers.linear(&features, "class_head.logit_scale")?;
@@ -37,11 +36,11 @@ fn patch_features(layers: &mut EncoderBuilder<'_>, size: [usize; 2]) -> Result<V
 }
 
 /// Predicts one box for each patch, in fractions of the image size. Returns `[batch, patches, 4]`.
-fn box_head(layers: &mut EncoderBuilder<'_>, features: &Operand, size: [usize; 2]) -> Result<Value, BoxError> {
+fn box_head(layers: &mut EncoderBuilder<'_>, features: &Value, size: [usize; 2]) -> Result<Value, BoxError> {
     let mut x = layers.linear(features, "box_head.dense0")?;
     for layer in ["box_head.dense1", "box_head.dense2"] {
         let activations = layers.graph.op("Gelu", &[&x]);
-        x = layers.linear(&Operand::Floats(activations), layer)?;
+        x = layers.linear(&activations, layer)?;
     }
 
     let [_, _, patch_size, _] = layers.tensors.shape(&format!("{}.weight", CLIP_EMBEDDING.patches))?;
