@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// The version of ONNX Runtime that Omma is tested with and that `fetch` downloads.
-pub const ONNXRUNTIME_VERSION: &str = "1.24.4";
+pub const ONNXRUNTIME_VERSION: &str = "1.32.0";
 
 /// Returns `$OMMA_CACHE`, else `$XDG_CACHE_HOME/omma`, else `~/.cache/omma`. `None` if none of the three is set.
 pub fn folder() -> Option<PathBuf> {

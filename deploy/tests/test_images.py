@@ -25,10 +25,10 @@ def test_every_target_exists_and_runs_as_the_same_user():
         assert users[-1:] in ([], ["10001:10001"]), stage
 
 
-def test_both_inference_libraries_have_the_same_version():
-    pinned = re.search(r'ONNXRUNTIME_VERSION: &str = "([\d.]+)"', (ROOT / "common/src/cache.rs").read_text()).group(1)
+def test_the_gpu_library_is_pinned_and_has_the_api_that_omma_needs():
+    needed = re.search(r'^ort = .*"api-(\d+)"', (ROOT / "Cargo.toml").read_text(), flags=re.MULTILINE).group(1)
     requirements = (DEPLOY / "cuda" / "requirements.txt").read_text()
-    assert f"onnxruntime-gpu=={pinned} " in requirements
+    assert int(re.search(r"onnxruntime-gpu==1\.(\d+)", requirements).group(1)) >= int(needed)
     packages = [line for line in requirements.splitlines() if line and not line.startswith("#")]
     assert len(packages) > 5
     assert all(re.fullmatch(r"[\w-]+==[\w.]+ --hash=sha256:[0-9a-f]{64}", line) for line in packages)

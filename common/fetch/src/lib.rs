@@ -167,15 +167,15 @@ fn onnxruntime_pin() -> Option<PinnedPackage> {
     };
     match (std::env::consts::OS, std::env::consts::ARCH) {
         ("linux", "x86_64") => Some(pin(
-            "0d640eb9f3782689b55cfa715094474cd5662f2f137be6a6f847a594b6e9705c",
-            &["manylinux_2_27_x86_64", "manylinux_2_28_x86_64"],
+            "99e1074c4b2197accd5073052a465361be17b89c093b8ffb6e6bd8f986c52df8",
+            &["manylinux_2_28_x86_64"],
         )),
         ("linux", "aarch64") => Some(pin(
-            "1a5c5a544b22f90859c88617ecb30e161ee3349fcc73878854f43d77f00558b5",
-            &["manylinux_2_27_aarch64", "manylinux_2_28_aarch64"],
+            "e36c187006e7a7c8b8d6d57f1a209dd63f52430dca6c282b177718ad6b841054",
+            &["manylinux_2_28_aarch64"],
         )),
         ("macos", "aarch64") => Some(pin(
-            "cad1c2b3f455c55678ab2a8caa51fb420c25e6e3cf10f4c23653cdabedc8de78",
+            "d52510bbbcc880c13b826f7d75cdf33ac5cf0bb864d960000fc29ce73f0cb83e",
             &["macosx_14_0_arm64"],
         )),
         _ => None,

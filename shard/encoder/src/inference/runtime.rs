@@ -200,6 +200,29 @@ mod tests {
         assert!(unusable.contains("cannot use the ONNX Runtime library"), "{unusable}");
     }
 
+    /// Telemetry stores a device ID and a queue of events in the home folder. It is off if `CI` is set, so the library is
+    /// loaded by a new process with an empty environment.
+    #[test]
+    fn the_library_collects_no_telemetry() {
+        const NAME: &str = "inference::runtime::tests::the_library_collects_no_telemetry";
+        if std::env::var_os("IS_CHILD").is_some() {
+            load(None).unwrap();
+            return;
+        }
+
+        let home = tempfile::tempdir().unwrap();
+        let child = std::process::Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", NAME])
+            .env_clear()
+            .env("IS_CHILD", "1")
+            .env("HOME", home.path())
+            .env("OMMA_ONNXRUNTIME", omma_fetch::onnxruntime().unwrap())
+            .output()
+            .unwrap();
+        assert!(String::from_utf8_lossy(&child.stdout).contains("1 passed"), "{child:?}");
+        assert_eq!(home.path().read_dir().unwrap().count(), 0);
+    }
+
     #[test]
     fn the_error_lists_the_searched_places() {
         let message = not_found("\n  /usr/lib: not there").to_string();
