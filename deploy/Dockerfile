@@ -53,7 +53,7 @@ RUN pip download --no-deps --only-binary=:all: --require-hashes --no-cache-dir -
 FROM ${BASE_IMAGE} AS base
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates libjemalloc2 libstdc++6 tini \
+    && apt-get install -y --no-install-recommends ca-certificates libstdc++6 tini \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 omma \
     && useradd --uid 10001 --gid omma --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin omma \
@@ -68,8 +68,6 @@ LABEL org.opencontainers.image.title="Omma" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-# With jemalloc, requests use up to 20% less CPU time than with glibc's allocator.
-ENV LD_PRELOAD=libjemalloc.so.2
 USER 10001:10001
 WORKDIR /
 STOPSIGNAL SIGTERM

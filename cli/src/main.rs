@@ -12,8 +12,13 @@ mod paths;
 mod sheet;
 
 use command_line::{Cli, Command};
+use mimalloc::MiMalloc;
 use omma_media_worker as _;
+use omma_sandbox::ParentOnly;
 use omma_terminal::exit;
+
+#[global_allocator]
+static ALLOCATOR: ParentOnly<MiMalloc> = ParentOnly(MiMalloc);
 
 fn main() -> ! {
     let exit_code = run_command();

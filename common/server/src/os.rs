@@ -45,21 +45,13 @@ fn set_time_slice(slice: Duration) {
     }
 }
 
-/// Returns freed memory to the operating system. Otherwise, both glibc and jemalloc (which the container images
-/// preload) would retain much of the memory of an unloaded model.
+/// Returns freed memory to the operating system. Otherwise, mimalloc and glibc's allocator, which C and C++ libraries
+/// use, would retain much of the memory of an unloaded model.
 pub fn return_free_memory() {
+    mimalloc::collect(/* force */ true);
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: both allocators take their locks themselves. `Mallctl` is the documented type of jemalloc's `mallctl`,
-    // and a purge reads and writes no values. 4096 stands for all arenas.
+    // SAFETY: `malloc_trim` takes the allocator's locks itself.
     unsafe {
-        use std::ffi::{c_char, c_int, c_void};
-        use std::ptr::null_mut;
-        type Mallctl = unsafe extern "C" fn(*const c_char, *mut c_void, *mut usize, *mut c_void, usize) -> c_int;
-        // `mallctl` only exists if jemalloc is loaded. Otherwise, the allocator is glibc's.
-        let symbol = libc::dlsym(libc::RTLD_DEFAULT, c"mallctl".as_ptr());
-        match std::mem::transmute::<*mut c_void, Option<Mallctl>>(symbol) {
-            Some(mallctl) => mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
-            None => libc::malloc_trim(0),
-        };
+        libc::malloc_trim(0);
     }
 }

@@ -13,6 +13,9 @@ use omma_server::telemetry::TelemetryArgs;
 use tokio::net::TcpListener;
 use tower::BoxError;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Runs an Omma coordinator: serves the public API of a cluster of shard nodes.
 #[derive(Debug, Parser)]
 #[command(version)]

@@ -7,12 +7,17 @@
 #![forbid(unsafe_code)]
 
 use clap::Parser;
+use mimalloc::MiMalloc;
 use omma_common::shutdown::Shutdown;
 use omma_encoder::exit_process;
 use omma_media_worker as _;
+use omma_sandbox::ParentOnly;
 use omma_server::admin::{Admin, Probes};
 use omma_server::telemetry::TelemetryArgs;
 use omma_shard::{EncoderNodeArgs, ShardArgs};
+
+#[global_allocator]
+static ALLOCATOR: ParentOnly<MiMalloc> = ParentOnly(MiMalloc);
 
 /// Runs an Omma shard node, which stores, replicates and searches images, and computes their embeddings.
 #[derive(Parser)]

@@ -78,7 +78,7 @@ impl Beam {
     }
 }
 
-/// A bitmap of visited rows. Its bits are inverted, because jemalloc zeroes large blocks with slow page faults.
+/// A bitmap of visited rows. Its bits are inverted, because allocators may zero large blocks with slow page faults.
 struct VisitedSet(Vec<u64>);
 
 impl VisitedSet {

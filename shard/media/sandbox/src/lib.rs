@@ -63,6 +63,7 @@
 
 #![deny(unsafe_code)]
 
+mod allocator;
 mod child;
 mod clock;
 mod isolation;
@@ -75,6 +76,7 @@ mod tests;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use allocator::ParentOnly;
 #[doc(hidden)]
 pub use child::serve_if_child;
 pub use parent::{Failure, Sandbox, Task};

@@ -315,6 +315,8 @@ fn spawn(worker_name: &str, child_socket: UnixStream) -> io::Result<Child> {
         .envs(inherited_env)
         // By default, glibc would reserve 64 MiB of address space for each thread's arena.
         .env("MALLOC_ARENA_MAX", "1")
+        // Without huge pages, page faults take up to a fifth of the time to decode a large image.
+        .env("GLIBC_TUNABLES", "glibc.malloc.hugetlb=1")
         .env(WORKER_ENV_VAR, worker_name)
         .stdin(OwnedFd::from(child_socket))
         .stdout(Stdio::null())

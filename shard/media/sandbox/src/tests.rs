@@ -7,6 +7,10 @@ use serde::Deserialize;
 
 use super::*;
 
+/// The servers' allocator, which must not weaken the memory limit.
+#[global_allocator]
+static ALLOCATOR: ParentOnly<mimalloc::MiMalloc> = ParentOnly(mimalloc::MiMalloc);
+
 const LONG_TIME_LIMIT: Duration = Duration::from_secs(60);
 const SHORT_TIME_LIMIT: Duration = Duration::from_millis(200);
 const MAX_PAYLOAD_BYTES: u64 = 4 << 20;
