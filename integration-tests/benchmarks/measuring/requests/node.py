@@ -6,7 +6,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from ..cluster import IDLE_CPU_SHARE, IDLE_TIMEOUT, Server, free_port, run
@@ -21,6 +21,7 @@ from .settings import MODEL, Release, Settings
 # Loading a model or a large index takes minutes on a busy machine.
 START_SECONDS = 900
 STOP_SECONDS = 300
+IDLE_CHECKS = 10
 
 
 def download_model(settings: Settings) -> Path:
@@ -52,11 +53,12 @@ class Node:
         self.address: str = self.server.address
         self.api = GrpcApi(self.address)
 
-    def wait_until_ready(self) -> None:
+    def retry(self, send: Callable[[], object]) -> None:
+        """Repeats a request until the server has started, elected its leaders and loaded its model."""
         deadline = time.monotonic() + START_SECONDS
         while True:
             try:
-                self.api.list_collections()
+                send()
                 return
             except RequestError as error:
                 if self.process.poll() is not None or time.monotonic() > deadline:
@@ -68,8 +70,12 @@ class Node:
         deadline = time.monotonic() + IDLE_TIMEOUT
         while time.monotonic() < deadline:
             before = self.cpu_seconds()
-            time.sleep(seconds)
-            if self.cpu_seconds() - before < IDLE_CPU_SHARE * seconds:
+            # On a busy machine, a thread with a low priority gets little CPU time, but it stays runnable.
+            starved_threads = processes.list_runnable_threads(self.process.pid)
+            for _ in range(IDLE_CHECKS):
+                time.sleep(seconds / IDLE_CHECKS)
+                starved_threads &= processes.list_runnable_threads(self.process.pid)
+            if not starved_threads and self.cpu_seconds() - before < IDLE_CPU_SHARE * seconds:
                 return
         sys.exit(f"{self.name} is still busy after {IDLE_TIMEOUT} s")
 
@@ -99,7 +105,7 @@ def serve(
     folder = data or Path(tempfile.mkdtemp(dir=settings.scratch))
     node = Node(settings, release, cores, folder, model)
     try:
-        node.wait_until_ready()
+        node.retry(node.api.list_collections)
         yield node
     except (Exception, SystemExit):
         print(f"The log of {node.name}:\n{node.server.log.read_text()[-3000:]}", file=sys.stderr)

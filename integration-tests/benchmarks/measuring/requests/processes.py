@@ -29,6 +29,15 @@ def list_children(pid: int) -> list[int]:
     return children
 
 
+def list_runnable_threads(pid: int) -> set[str]:
+    threads = set()
+    for file in Path(f"/proc/{pid}/task").glob("*/stat"):
+        with contextlib.suppress(OSError):
+            if file.read_text().rsplit(")", 1)[1].split()[0] == "R":
+                threads.add(file.parent.name)
+    return threads
+
+
 def own_cpu_seconds(pid: int) -> float:
     """Returns the CPU time of a process. Its clock counts nanoseconds, whereas /proc counts ticks of 10 ms."""
     clock = ctypes.c_int()

@@ -27,13 +27,13 @@ def text_queries(node: Node, count: int) -> list[Call]:
 
 def warm_up(node: Node) -> None:
     """Makes the server load both halves of its model, and start all its workers and decoders."""
-    node.api.run(COLLECTION, image_queries(node, 1) + text_queries(node, 1), 1)
+    node.retry(lambda: node.api.run(COLLECTION, image_queries(node, 1) + text_queries(node, 1), 1))
     node.api.run(COLLECTION, image_queries(node, 2 * len(node.cores)), len(node.cores))
     node.api.run(COLLECTION, text_queries(node, MANY_CLIENTS), MANY_CLIENTS)
     node.wait_until_idle(SETTLE_SECONDS)
 
 
 def create_small_collection(node: Node) -> None:
-    node.api.create_collection(COLLECTION)
-    node.api.run(COLLECTION, upserts(node, 2), 1)
+    node.retry(lambda: node.api.create_collection(COLLECTION))
+    node.retry(lambda: node.api.run(COLLECTION, upserts(node, 2), 1))
     warm_up(node)

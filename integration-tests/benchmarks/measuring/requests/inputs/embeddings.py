@@ -22,7 +22,7 @@ from ..interfaces.grpc_api import IndexType
 from ..node import Node, serve
 from ..report import log
 from ..settings import MODEL, Release, Settings
-from ..workloads import COLLECTION, warm_up
+from ..workloads import COLLECTION, create_small_collection, warm_up
 
 Matrix = NDArray[numpy.float32]
 # The data set grows from one photo for this many vectors, within the bounds below.
@@ -40,7 +40,7 @@ def normalize(rows: Matrix) -> Matrix:
 def embed_photos(settings: Settings, count: int) -> Matrix:
     def fill(folder: Path) -> None:
         with serve(settings, settings.oldest_release, settings.cores, MODEL) as node, ThreadPoolExecutor(4) as pool:
-            node.api.create_collection(COLLECTION)
+            create_small_collection(node)
             rows = pool.map(lambda photo: node.api.embed(COLLECTION, photo), itertools.islice(node.photos, count))
             numpy.save(folder / "photos.npy", numpy.stack(list(rows)))
 
@@ -79,7 +79,7 @@ class DataSet:
 
         def fill(folder: Path) -> None:
             with serve(self.settings, self.settings.oldest_release, self.settings.cores, MODEL, folder) as node:
-                node.api.create_collection(COLLECTION, index=index)
+                node.retry(lambda: node.api.create_collection(COLLECTION, index=index))
                 with omma.connect(node.address, timeout=TIMEOUT_SECONDS) as client:
                     if failed := client.collection(COLLECTION).ingest(self.base).failed:
                         raise RequestError(f"{len(failed)} vectors were not stored: {failed[0]}")
