@@ -34,7 +34,7 @@ impl Activation {
         match self {
             // A minimax fit, whose results differ from GELU's by less than 0.00003.
             Self::Gelu => [1.595_015_8, 0.074_011_31, -0.000_703_036],
-            Self::TanhGelu => [1.595_769_1, 0.071_354_82, 0.0],
+            Self::TanhGelu => [1.595_769, 0.071_354_82, 0.0],
             Self::QuickGelu => [1.702, 0.0, 0.0],
             Self::SwiGlu => [1.0, 0.0, 0.0],
         }

@@ -60,7 +60,7 @@ fn the_default_model_is_not_loaded_again() {
 }
 
 #[tokio::test]
-async fn jobs_obey_the_limits_and_notice_changed_files() {
+async fn jobs_obey_the_limits_and_use_the_loaded_weights() {
     let encoder = Encoder::start(EncoderConfig {
         max_image_pixels: 1000,
         workers: 1,
@@ -73,15 +73,13 @@ async fn jobs_obey_the_limits_and_notice_changed_files() {
         .encode_in_background(image(1, ImageFormat::Png), &model, 0, deadline())
         .await;
     assert_eq!(large.unwrap_err().reason, Reason::ImageTooLarge);
-    let other = fixture("batch1.onnx");
-    std::fs::copy(
-        other.path().join("onnx/model.onnx"),
-        folder.path().join("onnx/model.onnx"),
-    )
-    .unwrap();
-    let error = encoder
-        .encode_in_background(small_image(), &model, 0, deadline())
-        .await
-        .unwrap_err();
-    assert!(error.message.contains("have changed"), "{error}");
+    let embed = async || {
+        encoder
+            .encode_in_background(small_image(), &model, 0, deadline())
+            .await
+            .unwrap()
+    };
+    let before = embed().await;
+    std::fs::write(folder.path().join("onnx/model.onnx"), "another model").unwrap();
+    assert_eq!(embed().await, before);
 }
