@@ -42,6 +42,7 @@ class Node:
 
         # The benchmark compares CPUs, and the server would prefer a GPU.
         flags = ["--data", data, "--http", self.http_address, "--device", "cpu", *release.flags]
+        flags += ["--shard-listen", f"127.0.0.1:{free_port()}"]
         if model:
             flags += ["--model", model]
         log_file = settings.scratch / f"{self.http_address}.log"
