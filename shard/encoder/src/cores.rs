@@ -34,6 +34,7 @@ thread_local! {
 pub(crate) enum Purpose {
     /// A query that has a [`PendingQuery`].
     Query,
+    /// The inference for a write, or the decoding for any request.
     Write,
     /// Background work. It uses only its own thread, because other threads would not have its low priority.
     Background,
@@ -71,10 +72,13 @@ struct Task {
     purpose: Purpose,
     started_at: Instant,
     cpu_time_at_start: Duration,
+    steps: usize,
+    /// The sum of the steps' numbers of threads.
+    threads: usize,
 }
 
-/// Claims cores for a query until it is dropped. The claim begins when the query is queued, so that a core is free by
-/// the time that its thread wakes up.
+/// Claims cores for a query until it is dropped. The claim begins when the query is queued for inference, so that a core
+/// is free by the time that its thread wakes up.
 pub(crate) struct PendingQuery {
     threads: usize,
 }
@@ -107,12 +111,20 @@ impl RunningTask {
             purpose,
             started_at: Instant::now(),
             cpu_time_at_start: thread_cpu_time(),
+            steps: 0,
+            threads: 0,
         };
         assert!(CURRENT_TASK.replace(Some(task)).is_none(), "tasks cannot be nested");
         if purpose != Purpose::Query {
             USAGE.lock().other_tasks += 1;
         }
         Self(PhantomData)
+    }
+
+    /// Ends the task, and returns the mean number of threads of its steps.
+    pub(crate) fn finish(self) -> f64 {
+        let task = CURRENT_TASK.get().filter(|task| task.steps > 0);
+        task.map_or(1.0, |task| task.threads as f64 / task.steps as f64)
     }
 }
 
@@ -138,7 +150,13 @@ pub(crate) fn wait_for_turn() -> usize {
         FREED.wait_while_until(&mut usage, |usage| !usage.has_room(cores), pause_until);
         usage.other_tasks += 1;
     }
-    usage.threads(task.purpose, cores)
+    let threads = usage.threads(task.purpose, cores);
+    CURRENT_TASK.set(Some(Task {
+        steps: task.steps + 1,
+        threads: task.threads + threads,
+        ..task
+    }));
+    threads
 }
 
 fn thread_cpu_time() -> Duration {

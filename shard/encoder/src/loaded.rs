@@ -113,17 +113,15 @@ impl LoadedModel {
         [request_pipeline, job_pipeline]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
         let workers = worker_count(core_count(), config.workers);
-        let threads = if model.is_transformer() {
-            core_count().min(MAX_THREADS)
-        } else {
-            1
-        };
         // CPU sessions are opened even if there is a GPU. In particular, text is always embedded on the CPU, because
         // queries arrive one at a time, vary in length, and are cached. A configured precision of 16-bit floats is
         // meant for the GPU, so the CPU sessions ignore it unless the configured device is the CPU.
         let precision = config
             .precision
             .filter(|precision| *precision != Precision::Float16 || config.device == Device::Cpu);
+        // Only 8-bit blocks check whether other cores are idle. ONNX Runtime's own operators would always use them.
+        let can_spread = model.is_transformer() && precision.is_none_or(|precision| precision == Precision::Int8);
+        let threads = if can_spread { core_count().min(MAX_THREADS) } else { 1 };
         let execution = ExecutionOptions {
             device: Device::Cpu,
             threads,
@@ -218,10 +216,9 @@ impl LoadedModel {
                 (Some((device, gpu.clone())), create_sessions(), create_sessions())
             }
             Err(_) => {
-                // A transformer's writes pause for a query, so the query gets a thread instead of waiting for theirs.
-                let query_workers = usize::from(model.is_transformer() && config.workers == 0);
                 let create_sessions = |count| std::iter::repeat_with(new_cpu_session).take(count).collect();
-                (None, create_sessions(workers + query_workers), create_sessions(workers))
+                // Queries and writes each have `workers` threads.
+                (None, create_sessions(2 * workers), create_sessions(workers))
             }
         };
 

@@ -48,7 +48,7 @@ use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
-use super::cores::{PendingQuery, Purpose};
+use super::cores::Purpose;
 use super::error::{BoxError, deadline_exceeded, queue_full};
 use super::metrics::{IMAGES, IMAGES_OK};
 
@@ -277,7 +277,6 @@ impl Pipeline {
 
         let _reservation = self.reserve_image(flow)?;
         let _bytes_reservation = self.reserve_bytes(flow, content.len())?;
-        let _claim = claim_cores(flow, &models);
         let (sender, receiver) = oneshot::channel();
         // Each model counts the images that wait to be decoded for it. This image counts until the guards are dropped.
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
@@ -331,7 +330,6 @@ impl Pipeline {
         };
 
         let models = vec![Arc::clone(model)];
-        let _claim = claim_cores(flow, &models);
         model.dispatch(InferenceTask {
             inputs: [ModelInput {
                 model: 0,
@@ -355,6 +353,7 @@ impl Pipeline {
             },
             queued_at: Instant::now(),
             _tenant_permit: None,
+            _claim: None,
             is_local_only: true,
             // The other node sends each view separately. Count the image only once, with its last view.
             increments_image_counter: is_last_view,
@@ -366,12 +365,6 @@ impl Pipeline {
             .unwrap_or_default()
             .whole_image)
     }
-}
-
-/// Claims the cores that an image needs, if it is a query and one of its `models` runs on the CPU.
-fn claim_cores(flow: Flow, models: &[Arc<ModelQueue>]) -> Option<PendingQuery> {
-    let on_cpu = models.iter().filter(|model| flow.is_urgent && model.setup.runs_on_cpu);
-    on_cpu.map(|model| model.setup.threads).max().map(PendingQuery::new)
 }
 
 async fn await_result(

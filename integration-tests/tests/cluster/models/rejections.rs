@@ -31,11 +31,11 @@ fn expect_rejection<T: Debug, E: Into<anyhow::Error>>(
 
 /// Writes a safetensors file with one tensor that takes 100 MB when loaded as `f32`.
 fn write_huge_weights(file: &Path) -> Result<()> {
-    let header = r#"{"w": {"dtype": "F16", "shape": [25000000], "data_offsets": [0, 50000000]}}"#;
+    let header = r#"{"w": {"dtype": "F16", "shape": [40000000], "data_offsets": [0, 80000000]}}"#;
     let content = [
         &(header.len() as u64).to_le_bytes()[..],
         header.as_bytes(),
-        &vec![0; 50_000_000],
+        &vec![0; 80_000_000],
     ]
     .concat();
     Ok(std::fs::write(file, content)?)

@@ -64,9 +64,6 @@ struct Linear {
 impl Linear {
     fn new(weights: LinearWeights, quantizer: Quantizer, multiplier: Multiplier<'_>) -> Result<Self, ProductError> {
         let rotated = quantizer.rotate_weights(&weights.matrix);
-        if !rotated.iter().fold(true, |all, weight| all & weight.is_finite()) {
-            return Err("a weight is infinite or not a number".into());
-        }
         let (product, scales) = multiplier.prepare(&rotated, quantizer.padded_width())?;
         Ok(Self {
             quantizer,
@@ -118,6 +115,15 @@ impl Dense {
         };
         if !(norm.as_ref().is_none_or(norm_fits) && hidden.as_ref().is_none_or(hidden_fits)) {
             return Err("the widths of consecutive layers differ".into());
+        }
+
+        // Rounding would turn such values into ordinary codes, and the result would look valid.
+        let layers = hidden.iter().map(|(hidden, _)| hidden).chain([&output]);
+        let norm_tensors = norm.iter().flat_map(|norm| [&norm.gain, &norm.bias]);
+        let tensors = layers.flat_map(|layer| [&layer.matrix, &layer.bias]);
+        let is_finite = |tensor: &Vec<f32>| tensor.iter().fold(true, |all, value| all & value.is_finite());
+        if !tensors.chain(norm_tensors).all(is_finite) {
+            return Err("a weight is infinite or not a number".into());
         }
 
         let first_layer = |weights| Linear::new(weights, Quantizer::new(input_width), multiplier);

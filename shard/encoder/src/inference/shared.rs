@@ -74,7 +74,8 @@ impl SharedSession {
         let mut output = buffer.map_or(ptr::null_mut(), |buffer| buffer.ptr().cast_mut());
 
         // SAFETY: both arrays have one element for each input, and all pointers outlive the call. A `TensorRefMut` has
-        // exclusive access to its memory. Omma's own operators do not modify their state, so runs cannot race in them.
+        // exclusive access to its memory. `ort` gives concurrent runs of a custom operator mutable references to the same
+        // closure. Omma's closure is an `Fn`, so nothing is written through them.
         unsafe {
             ort::Error::result_from_status((ort::api().Run)(
                 self.0.ptr().cast_mut(),

@@ -20,7 +20,7 @@ use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload};
 use crate::EncoderConfig;
-use crate::cores::RunningTask;
+use crate::cores::{Purpose, RunningTask};
 use crate::error::{deadline_exceeded, spawn_error};
 use crate::metrics::DECODE_SECONDS;
 
@@ -118,6 +118,7 @@ impl PipelineState {
                     context,
                     queued_at: end,
                     _tenant_permit,
+                    _claim: None,
                     is_local_only: false,
                     increments_image_counter: true,
                 }
@@ -157,7 +158,7 @@ impl PipelineState {
             }
             Workload::Requests => None,
         };
-        let _task = RunningTask::new(self.workload.purpose(context.lane.flow));
+        let _task = RunningTask::new(Purpose::Write);
         // The decoder calls the closure to reserve memory. Each call replaces the previous reservation.
         decoder.prepare(&request, file, context.deadline, &mut |bytes| {
             // Release the previous reservation first, or this thread could wait for memory that it holds itself.

@@ -75,6 +75,13 @@ impl<T> FairQueue<T> {
         }
     }
 
+    /// Lets at most `limit` queries and `limit` other entries run at once. With threads for both, a query never waits
+    /// for the thread of an entry that is pausing for it (see `cores`).
+    pub(crate) fn with_limit_per_urgency(mut self, limit: usize) -> Self {
+        self.state.get_mut().max_per_urgency = limit;
+        self
+    }
+
     /// Adds `entry` to `lane`. Drops it if the queue is closed.
     pub(crate) fn push(&self, lane: Lane, deadline: Deadline, entry: T) {
         let mut state = self.state.lock();

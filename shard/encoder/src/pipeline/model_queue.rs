@@ -45,7 +45,7 @@ pub(crate) struct ModelSetup {
     pub runs_on_cpu: bool,
     /// The most CPU threads that share one inference run.
     pub threads: usize,
-    /// The number of runs that make progress at the same time.
+    /// The number of runs for queries that may be in progress at once, and the number of other runs.
     pub parallel_runs: usize,
     /// The speed that was measured when the model was loaded.
     pub speed: Speed,
@@ -128,7 +128,7 @@ impl Workers {
             undecoded_writes: Arc::default(),
             undecoded_queries: Arc::default(),
             id: RandomState::new().hash_one(()),
-            waiting: FairQueue::new(usize::MAX),
+            waiting: FairQueue::new(usize::MAX).with_limit_per_urgency(setup.parallel_runs * setup.max_batch),
             wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, setup.parallel_runs, setup.runs_on_cpu),
             max_waiting: setup.parallel_runs * setup.max_batch,
             counters: Counters::default(),
@@ -294,19 +294,19 @@ impl ModelQueue {
             preprocessing.normalize(&input.pixels, tensor);
         }
 
+        let uses_cpu = self.setup.runs_on_cpu || session.is_fallback();
         let flows = batch.iter().map(|task| task.context.lane.flow);
-        let most_urgent_flow = flows
-            .max_by_key(|flow| flow.is_urgent)
-            .filter(|_| self.setup.runs_on_cpu);
+        let most_urgent_flow = flows.max_by_key(|flow| flow.is_urgent).filter(|_| uses_cpu);
         let running_task = most_urgent_flow.map(|flow| RunningTask::new(self.pipeline.workload.purpose(flow)));
         let result = catch_unwind(AssertUnwindSafe(|| session.run(tensor, images)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
-        drop(running_task);
+        let threads = running_task.map_or(1.0, RunningTask::finish);
         let end = Instant::now();
         self.speed_tracker.lock().end_run(Run {
             start,
             end,
             images,
+            threads,
             is_fallback: session.is_fallback(),
         });
 

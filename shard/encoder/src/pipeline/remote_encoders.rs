@@ -15,6 +15,7 @@ use super::model_queue::ModelQueue;
 use super::offloaded_task::OffloadedTask;
 use super::placement::{Load, Placement, RemoteEstimate, choose};
 use super::task::InferenceTask;
+use crate::cores::PendingQuery;
 
 /// The initial number of views that may be in flight to a remote encoder. As in TCP slow start, each fast response
 /// grows the window by one.
@@ -188,7 +189,7 @@ impl ModelQueue {
     }
 
     /// Sends the next view of an image to the local queue or a remote encoder, whichever will finish it first.
-    pub(super) fn dispatch(self: &Arc<Self>, task: InferenceTask) {
+    pub(super) fn dispatch(self: &Arc<Self>, mut task: InferenceTask) {
         let lane = task.context.lane;
         let deadline = task.context.deadline;
         let best_remote = if task.is_local_only {
@@ -196,6 +197,8 @@ impl ModelQueue {
         } else {
             self.best_remote(lane.flow)
         };
+        let needs_cores = lane.flow.is_urgent && self.setup.runs_on_cpu && best_remote.is_none();
+        task._claim = needs_cores.then(|| PendingQuery::new(self.setup.threads));
         match best_remote {
             None => self.waiting.push(lane, deadline, task),
             Some((remote, estimate, _)) => {

@@ -42,6 +42,8 @@ pub(super) struct Run {
     pub(super) start: Instant,
     pub(super) end: Instant,
     pub(super) images: usize,
+    /// The mean number of CPU threads that shared the work.
+    pub(super) threads: f64,
     /// Whether it ran on the CPU because the GPU has failed.
     pub(super) is_fallback: bool,
 }
@@ -115,6 +117,7 @@ impl SpeedTracker {
             start,
             end,
             images,
+            threads,
             is_fallback,
         }: Run,
     ) {
@@ -122,7 +125,8 @@ impl SpeedTracker {
         // The part of the run after the previous run ended. On a GPU, this excludes the wait for the previous batch.
         let exclusive_time = (end - start.max(self.updated_at).min(end)).as_secs_f64();
         let seconds_per_image = match self.engine {
-            Engine::Cpu { sessions } => latency / (images * sessions) as f64,
+            // At full load, each run has only one thread.
+            Engine::Cpu { sessions } => latency * threads / (images * sessions) as f64,
             Engine::Gpu { batch } if images == batch || is_fallback => exclusive_time / images as f64,
             // A partial batch does not show the speed at full load. A full batch would have taken at least as long, so
             // this run only gives a lower bound on the time per image. It may raise the estimate, but not lower it.
@@ -160,6 +164,7 @@ mod tests {
                 start: now - 2 * batch_time,
                 end: now,
                 images,
+                threads: 1.0,
                 is_fallback,
             });
         }
@@ -167,6 +172,7 @@ mod tests {
             start: now - batch_time,
             end: now + batch_time,
             images,
+            threads: 1.0,
             is_fallback,
         });
         now + batch_time
@@ -196,6 +202,25 @@ mod tests {
         );
         let now = feed(&mut tracker, 2, 500 * MS, true);
         assert_eq!(images_per_second(tracker.speed(now + 2 * RESET_TIMEOUT)), 4.0);
+    }
+
+    #[test]
+    fn a_run_that_is_spread_over_idle_cores_does_not_inflate_the_throughput() {
+        let on_one_core = Speed {
+            latency: 0.08,
+            seconds_per_image: 0.01,
+        };
+        let mut tracker = SpeedTracker::new(Engine::Cpu { sessions: 8 }, on_one_core);
+        let start = Instant::now();
+        tracker.begin_run(1, start);
+        tracker.end_run(Run {
+            start,
+            end: start + 10 * MS,
+            images: 1,
+            threads: 8.0,
+            is_fallback: false,
+        });
+        assert_eq!(images_per_second(tracker.best), 100.0);
     }
 
     #[test]

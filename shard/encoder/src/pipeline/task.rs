@@ -23,6 +23,7 @@ use super::decoder::ModelInput;
 use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
+use crate::cores::PendingQuery;
 use crate::error::deadline_exceeded;
 
 /// Specifies what to compute for an image.
@@ -71,6 +72,8 @@ pub(super) struct InferenceTask {
     pub(super) context: RequestContext,
     pub(super) queued_at: Instant,
     pub(super) _tenant_permit: Option<TenantPermit>,
+    /// The cores that a query needs, while it is queued for this node's CPU or runs on it.
+    pub(super) _claim: Option<PendingQuery>,
     /// Whether the task must run locally, because it came from another node, or offloading it has been tried already.
     pub(super) is_local_only: bool,
     /// Whether finishing this task increments the image counter. If another node sends several views of an image, only

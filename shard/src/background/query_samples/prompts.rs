@@ -96,7 +96,7 @@ async fn embed_prompts(model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
             embeddings.push(embedding);
         }
 
-        // The text encoder has one thread, which also serves searches. Use at most half of its time.
+        // The text encoder also serves searches. Use at most half of a core.
         tokio::time::sleep(started.elapsed()).await;
     }
     Ok(embeddings.concat())

@@ -25,6 +25,8 @@ pub(super) struct State<T> {
     /// The thread time that each tenant has used, relative to the most recently served tenant.
     usage: VirtualTime,
     last_served: LastServed,
+    /// The most queries, and the most other entries, that may be running.
+    pub(super) max_per_urgency: usize,
     pub(super) is_closed: bool,
 }
 
@@ -65,6 +67,7 @@ impl<T> State<T> {
             running_elsewhere: Vec::new(),
             usage: VirtualTime::default(),
             last_served: LastServed::default(),
+            max_per_urgency: usize::MAX,
             is_closed: false,
         }
     }
@@ -86,7 +89,7 @@ impl<T> State<T> {
         }
     }
 
-    /// Takes the next entry that is ready and within its tenant's limit.
+    /// Takes the next entry that is ready and within all limits.
     pub(super) fn take(
         &mut self,
         max_per_tenant: usize,
@@ -94,7 +97,9 @@ impl<T> State<T> {
         is_ready: &impl Fn(&T) -> bool,
     ) -> Option<(Lane, T)> {
         let candidates = self.lanes.iter().enumerate().filter(|(_, (lane, entries))| {
-            self.may_start(*lane, max_per_tenant, now)
+            let equally_urgent = |other: &&Lane| other.flow.is_urgent == lane.flow.is_urgent;
+            self.running.iter().filter(equally_urgent).count() < self.max_per_urgency
+                && self.may_start(*lane, max_per_tenant, now)
                 && entries.front().is_some_and(|(_, first_entry)| is_ready(first_entry))
         });
         // Serve the tenant with the fewest entries in progress, and break ties by the lowest usage. Usage alone would

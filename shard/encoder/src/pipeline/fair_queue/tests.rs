@@ -305,6 +305,25 @@ fn lanes_that_are_not_ready_are_skipped() {
 }
 
 #[test]
+fn writes_leave_threads_for_queries_and_queries_for_writes() {
+    let queue = FairQueue::new(UNLIMITED).with_limit_per_urgency(2);
+    let lane = |tenant, is_urgent| Lane::from(Flow { tenant, is_urgent });
+    let take_all = || queue.pop(99, Duration::ZERO).unwrap();
+    for (first, is_urgent) in [(0, false), (5, true)] {
+        for tenant in first..first + 5 {
+            queue.push(lane(tenant, is_urgent), in_seconds(60), is_urgent);
+        }
+        assert_eq!(
+            take_all(),
+            [first, first + 1].map(|tenant| (lane(tenant, is_urgent), is_urgent))
+        );
+    }
+
+    queue.finish(lane(0, false), Duration::ZERO);
+    assert_eq!(take_all(), [(lane(2, false), false)]);
+}
+
+#[test]
 fn waits_for_a_full_batch() {
     let queue = Arc::new(FairQueue::new(UNLIMITED));
     let consumer = Arc::clone(&queue);

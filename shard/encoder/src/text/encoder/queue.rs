@@ -44,7 +44,7 @@ pub(super) struct TextQueue {
 }
 
 impl TextQueue {
-    /// Starts `workers` threads. `infer` returns embeddings of this `dimension`.
+    /// Starts threads for `workers` queries, and for as many other texts. `infer` returns embeddings of this `dimension`.
     pub(super) fn start(
         dimension: usize,
         workers: usize,
@@ -80,13 +80,13 @@ impl TextQueue {
         });
 
         let mut queue = Self {
-            pending_requests: Arc::new(FairQueue::new(workers)),
+            pending_requests: Arc::new(FairQueue::new(workers).with_limit_per_urgency(workers)),
             capacity: FairQuota::new(MAX_QUEUED_TEXTS),
             embedding_cache,
             threads_per_text,
             workers: Vec::new(),
         };
-        for index in 0..workers {
+        for index in 0..2 * workers {
             let requests = Arc::clone(&queue.pending_requests);
             let handle_request = Arc::clone(&handle_request);
             let worker = std::thread::Builder::new()
