@@ -18,7 +18,6 @@ fn find_node(node: &str) -> Result<u64, Status> {
     node_id.ok_or_else(|| ApiError::new(Reason::NodeNotFound, format!("there is no shard node {node:?}")).into())
 }
 
-#[tonic::async_trait]
 impl ClusterService for Shared {
     async fn get_cluster_status(
         &self,

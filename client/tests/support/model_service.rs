@@ -10,7 +10,6 @@ use super::Shared;
 /// The largest accepted chunk. It is below the client's initial chunk size, so that the client has to reduce it.
 const MAX_CHUNK_BYTES: usize = 200_000;
 
-#[tonic::async_trait]
 impl ModelService for Shared {
     async fn list_models(&self, _: Request<ListModelsRequest>) -> Result<Response<ListModelsResponse>, Status> {
         Ok(Response::new(ListModelsResponse::default()))

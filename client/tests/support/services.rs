@@ -88,7 +88,6 @@ fn search_response(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
     }
 }
 
-#[tonic::async_trait]
 impl CollectionService for Shared {
     async fn create_collection(
         &self,
@@ -218,7 +217,6 @@ impl CollectionService for Shared {
     }
 }
 
-#[tonic::async_trait]
 impl SearchService for Shared {
     async fn search(&self, request: Request<SearchRequest>) -> Result<Response<SearchResponse>, Status> {
         let timeout = request
@@ -267,7 +265,6 @@ impl SearchService for Shared {
     }
 }
 
-#[tonic::async_trait]
 impl ImageService for Shared {
     type IngestImagesStream = Pin<Box<dyn Stream<Item = Result<IngestImagesResponse, Status>> + Send>>;
 

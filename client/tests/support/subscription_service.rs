@@ -7,7 +7,6 @@ use tonic::{Request, Response, Status};
 
 use super::Shared;
 
-#[tonic::async_trait]
 impl SubscriptionService for Shared {
     type FollowEventsStream = BoxStream<'static, Result<FollowEventsResponse, Status>>;
 

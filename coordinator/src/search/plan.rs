@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use omma_cluster::plan::by_rank;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
@@ -168,7 +169,6 @@ pub(super) struct Retrieval {
 }
 
 /// A step after the merge that reorders or drops hits. Stages never change scores.
-#[tonic::async_trait]
 pub(super) trait Stage: std::fmt::Debug + Send + Sync {
     /// The stage's name in `SearchResponse.steps`.
     fn name(&self) -> &'static str;
@@ -183,8 +183,11 @@ pub(super) trait Stage: std::fmt::Debug + Send + Sync {
         &[]
     }
 
-    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError>;
+    fn run<'a>(&'a self, context: &'a mut StageContext<'_>, ranking: &'a mut Ranking) -> StageRun<'a>;
 }
+
+/// A running [`Stage`].
+pub(super) type StageRun<'a> = BoxFuture<'a, Result<StageOutcome, ApiError>>;
 
 /// What the executor does after a stage.
 #[derive(Debug)]

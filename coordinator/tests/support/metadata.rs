@@ -12,7 +12,6 @@ use tonic::{Request, Response, Status};
 use super::fake_node::FakeNode;
 use super::{FIELD_ID, State};
 
-#[tonic::async_trait]
 impl MetadataService for FakeNode {
     async fn get_metadata(
         &self,

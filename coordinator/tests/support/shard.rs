@@ -33,7 +33,6 @@ fn select_values(field_ids: &[u32], embedding: &[f32], attributes: &Attributes) 
         .collect()
 }
 
-#[tonic::async_trait]
 impl ShardService for FakeNode {
     async fn upsert_images(
         &self,

@@ -77,7 +77,7 @@ fn server(service: &Service, runtime: &str) -> String {
     let methods: String = service.methods.iter().map(trait_method).collect();
     let route = |method: &Method| {
         format!(
-            "{:?} => server::{}(service, limits, request, |service, request| service.{}(request)),",
+            "{:?} => server::{}(service, limits, request, |service, request| Box::pin(service.{}(request))),",
             path(service, method),
             kind(method),
             method.name,
@@ -87,8 +87,7 @@ fn server(service: &Service, runtime: &str) -> String {
     format!(
         "pub mod {module}_server {{
     use {runtime}::stubs::server;
-    {docs}#[tonic::async_trait]
-    pub trait {name}: Send + Sync + 'static {{ {methods} }}
+    {docs}pub trait {name}: Send + Sync + 'static {{ {methods} }}
     {runtime}::server_type!({name}Server, {name}, {full_name:?});
     impl<S: {name}> {name}Server<S> {{
         fn route(&self, request: tonic::codegen::http::Request<tonic::body::Body>) -> server::Responding {{
@@ -101,6 +100,8 @@ fn server(service: &Service, runtime: &str) -> String {
     )
 }
 
+/// The method does not use `async_trait`, whose lifetime bounds keep the compiler from caching its proofs that a future
+/// is `Send`. That doubled the time to compile `omma-shard`.
 fn trait_method(method: &Method) -> String {
     let Method {
         name,
@@ -125,8 +126,8 @@ fn trait_method(method: &Method) -> String {
         (String::new(), format!("super::{output_type}"))
     };
     format!(
-        "{stream_type}\n{}async fn {name}(&self, request: tonic::Request<{request}>)
-            -> Result<tonic::Response<{response}>, tonic::Status>;",
+        "{stream_type}\n{}fn {name}(&self, request: tonic::Request<{request}>)
+            -> impl Future<Output = Result<tonic::Response<{response}>, tonic::Status>> + Send;",
         docs(&method.comments, 0),
     )
 }

@@ -2423,106 +2423,161 @@ pub mod collection_service_client {
 pub mod collection_service_server {
     use crate::stubs::server;
     /// Manages collections, their fields and their aliases.
-    #[tonic::async_trait]
     pub trait CollectionService: Send + Sync + 'static {
         /// Creates a collection. Fails with ALREADY_EXISTS if the name is taken, unless this is a retry with the same request
         /// ID.
-        async fn create_collection(
+        fn create_collection(
             &self,
             request: tonic::Request<super::CreateCollectionRequest>,
-        ) -> Result<tonic::Response<super::CreateCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::CreateCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns one collection.
-        async fn get_collection(
+        fn get_collection(
             &self,
             request: tonic::Request<super::GetCollectionRequest>,
-        ) -> Result<tonic::Response<super::GetCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetCollectionResponse>, tonic::Status>,
+        > + Send;
         /// Lists collections, ordered by name.
-        async fn list_collections(
+        fn list_collections(
             &self,
             request: tonic::Request<super::ListCollectionsRequest>,
-        ) -> Result<tonic::Response<super::ListCollectionsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListCollectionsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Deletes a collection, and frees its name. Unless purge is set, its data is retained for the time in the
         /// coordinator's --deleted-collection-retention, and can be recovered with UndeleteCollection. Fails with
         /// COLLECTION_IN_USE if the collection has an alias.
-        async fn delete_collection(
+        fn delete_collection(
             &self,
             request: tonic::Request<super::DeleteCollectionRequest>,
-        ) -> Result<tonic::Response<super::DeleteCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::DeleteCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Lists the deleted collections that the caller can undelete, ordered by UID.
-        async fn list_deleted_collections(
+        fn list_deleted_collections(
             &self,
             request: tonic::Request<super::ListDeletedCollectionsRequest>,
-        ) -> Result<
-            tonic::Response<super::ListDeletedCollectionsResponse>,
-            tonic::Status,
-        >;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListDeletedCollectionsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Recovers a deleted collection with its images, settings and subscriptions. Backfills continue, but other jobs stay
         /// canceled. Fails with COLLECTION_EXISTS if the name has been reused: set new_name in that case.
-        async fn undelete_collection(
+        fn undelete_collection(
             &self,
             request: tonic::Request<super::UndeleteCollectionRequest>,
-        ) -> Result<tonic::Response<super::UndeleteCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::UndeleteCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Permanently removes the data of a deleted collection, without waiting for its purge time. It never affects a
         /// collection that has not been deleted.
-        async fn purge_collection(
+        fn purge_collection(
             &self,
             request: tonic::Request<super::PurgeCollectionRequest>,
-        ) -> Result<tonic::Response<super::PurgeCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::PurgeCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Updates the settings that are present in the request.
-        async fn update_collection(
+        fn update_collection(
             &self,
             request: tonic::Request<super::UpdateCollectionRequest>,
-        ) -> Result<tonic::Response<super::UpdateCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::UpdateCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
         ///
         /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
         /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
         /// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
         /// FIELD_EXISTS if a different field has the same name.
-        async fn add_field(
+        fn add_field(
             &self,
             request: tonic::Request<super::AddFieldRequest>,
-        ) -> Result<tonic::Response<super::AddFieldResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::AddFieldResponse>, tonic::Status>,
+        > + Send;
         /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
         /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
         /// default field can only be dropped if another model's field is ready to become the default.
-        async fn drop_field(
+        fn drop_field(
             &self,
             request: tonic::Request<super::DropFieldRequest>,
-        ) -> Result<tonic::Response<super::DropFieldResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DropFieldResponse>, tonic::Status>,
+        > + Send;
         /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
         /// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
-        async fn learn_projection(
+        fn learn_projection(
             &self,
             request: tonic::Request<super::LearnProjectionRequest>,
-        ) -> Result<tonic::Response<super::LearnProjectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::LearnProjectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings, or a field's query_sample.
-        async fn get_field_weights(
+        fn get_field_weights(
             &self,
             request: tonic::Request<super::GetFieldWeightsRequest>,
-        ) -> Result<tonic::Response<super::GetFieldWeightsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::GetFieldWeightsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
         /// collection name, except those that create, update or delete collections. Access is checked against the collection.
         /// The coordinator that handles this request sees the change immediately, and the others within about a second.
-        async fn set_alias(
+        fn set_alias(
             &self,
             request: tonic::Request<super::SetAliasRequest>,
-        ) -> Result<tonic::Response<super::SetAliasResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::SetAliasResponse>, tonic::Status>,
+        > + Send;
         /// Returns one alias. Fails with ALIAS_NOT_FOUND if it does not exist.
-        async fn get_alias(
+        fn get_alias(
             &self,
             request: tonic::Request<super::GetAliasRequest>,
-        ) -> Result<tonic::Response<super::GetAliasResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetAliasResponse>, tonic::Status>,
+        > + Send;
         /// Lists all aliases, ordered by name.
-        async fn list_aliases(
+        fn list_aliases(
             &self,
             request: tonic::Request<super::ListAliasesRequest>,
-        ) -> Result<tonic::Response<super::ListAliasesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListAliasesResponse>, tonic::Status>,
+        > + Send;
         /// Deletes an alias, but not its collection.
-        async fn delete_alias(
+        fn delete_alias(
             &self,
             request: tonic::Request<super::DeleteAliasRequest>,
-        ) -> Result<tonic::Response<super::DeleteAliasResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DeleteAliasResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(
         CollectionServiceServer, CollectionService, "omma.v1.CollectionService"
@@ -2540,7 +2595,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.create_collection(request),
+                        |service, request| Box::pin(service.create_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/GetCollection" => {
@@ -2548,7 +2603,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_collection(request),
+                        |service, request| Box::pin(service.get_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/ListCollections" => {
@@ -2556,7 +2611,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_collections(request),
+                        |service, request| Box::pin(service.list_collections(request)),
                     )
                 }
                 "/omma.v1.CollectionService/DeleteCollection" => {
@@ -2564,7 +2619,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_collection(request),
+                        |service, request| Box::pin(service.delete_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/ListDeletedCollections" => {
@@ -2572,7 +2627,9 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_deleted_collections(request),
+                        |service, request| Box::pin(
+                            service.list_deleted_collections(request),
+                        ),
                     )
                 }
                 "/omma.v1.CollectionService/UndeleteCollection" => {
@@ -2580,7 +2637,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.undelete_collection(request),
+                        |service, request| Box::pin(service.undelete_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/PurgeCollection" => {
@@ -2588,7 +2645,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.purge_collection(request),
+                        |service, request| Box::pin(service.purge_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/UpdateCollection" => {
@@ -2596,7 +2653,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.update_collection(request),
+                        |service, request| Box::pin(service.update_collection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/AddField" => {
@@ -2604,7 +2661,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.add_field(request),
+                        |service, request| Box::pin(service.add_field(request)),
                     )
                 }
                 "/omma.v1.CollectionService/DropField" => {
@@ -2612,7 +2669,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.drop_field(request),
+                        |service, request| Box::pin(service.drop_field(request)),
                     )
                 }
                 "/omma.v1.CollectionService/LearnProjection" => {
@@ -2620,7 +2677,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.learn_projection(request),
+                        |service, request| Box::pin(service.learn_projection(request)),
                     )
                 }
                 "/omma.v1.CollectionService/GetFieldWeights" => {
@@ -2628,7 +2685,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_field_weights(request),
+                        |service, request| Box::pin(service.get_field_weights(request)),
                     )
                 }
                 "/omma.v1.CollectionService/SetAlias" => {
@@ -2636,7 +2693,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.set_alias(request),
+                        |service, request| Box::pin(service.set_alias(request)),
                     )
                 }
                 "/omma.v1.CollectionService/GetAlias" => {
@@ -2644,7 +2701,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_alias(request),
+                        |service, request| Box::pin(service.get_alias(request)),
                     )
                 }
                 "/omma.v1.CollectionService/ListAliases" => {
@@ -2652,7 +2709,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_aliases(request),
+                        |service, request| Box::pin(service.list_aliases(request)),
                     )
                 }
                 "/omma.v1.CollectionService/DeleteAlias" => {
@@ -2660,7 +2717,7 @@ pub mod collection_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_alias(request),
+                        |service, request| Box::pin(service.delete_alias(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -3143,41 +3200,53 @@ pub mod backup_service_client {
 pub mod backup_service_server {
     use crate::stubs::server;
     /// Backs up and restores collections. A backup consists of the collection's metadata and the images of each shard group.
-    #[tonic::async_trait]
     pub trait BackupService: Send + Sync + 'static {
         /// Takes a snapshot of a collection in each shard group. The snapshots can be read while writes continue.
-        async fn begin_backup(
+        fn begin_backup(
             &self,
             request: tonic::Request<super::BeginBackupRequest>,
-        ) -> Result<tonic::Response<super::BeginBackupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::BeginBackupResponse>, tonic::Status>,
+        > + Send;
         /// Returns one page of a snapshot's images. Fails with BACKUP_EXPIRED if the snapshot was not read for two minutes, or
         /// if its replica has restarted or was removed. In that case, begin the backup of all groups again.
         ///
         /// For an incremental backup, read each page with digests_only, and then request the missing images by their keys.
-        async fn read_backup(
+        fn read_backup(
             &self,
             request: tonic::Request<super::ReadBackupRequest>,
-        ) -> Result<tonic::Response<super::ReadBackupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ReadBackupResponse>, tonic::Status>,
+        > + Send;
         /// Creates a collection with the settings, fields and subscriptions of a backup. If an identical collection exists,
         /// only its default field and missing subscriptions are restored. Fails with COLLECTION_EXISTS if its settings or
         /// fields differ. Continue with RestoreImages and FinishRestore. Then call AddField for each field that was still being
         /// computed for existing images when the backup was taken. This restarts the computation.
-        async fn restore_collection(
+        fn restore_collection(
             &self,
             request: tonic::Request<super::RestoreCollectionRequest>,
-        ) -> Result<tonic::Response<super::RestoreCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::RestoreCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Stores images exactly as they were backed up. Never replaces or deletes a stored image. IDs and attributes are
         /// checked against the default limits, even if server flags set lower ones, because the backup may predate the flags.
-        async fn restore_images(
+        fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,
-        ) -> Result<tonic::Response<super::RestoreImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::RestoreImagesResponse>, tonic::Status>,
+        > + Send;
         /// Ends a restore that was begun with a backup_id, and opens the collection for writes. RestoreImages requests of that
         /// restore have no effect afterward, even if they were sent earlier. Repeating the call has no effect.
-        async fn finish_restore(
+        fn finish_restore(
             &self,
             request: tonic::Request<super::FinishRestoreRequest>,
-        ) -> Result<tonic::Response<super::FinishRestoreResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::FinishRestoreResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(BackupServiceServer, BackupService, "omma.v1.BackupService");
     impl<S: BackupService> BackupServiceServer<S> {
@@ -3193,7 +3262,7 @@ pub mod backup_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.begin_backup(request),
+                        |service, request| Box::pin(service.begin_backup(request)),
                     )
                 }
                 "/omma.v1.BackupService/ReadBackup" => {
@@ -3201,7 +3270,7 @@ pub mod backup_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.read_backup(request),
+                        |service, request| Box::pin(service.read_backup(request)),
                     )
                 }
                 "/omma.v1.BackupService/RestoreCollection" => {
@@ -3209,7 +3278,7 @@ pub mod backup_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.restore_collection(request),
+                        |service, request| Box::pin(service.restore_collection(request)),
                     )
                 }
                 "/omma.v1.BackupService/RestoreImages" => {
@@ -3217,7 +3286,7 @@ pub mod backup_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.restore_images(request),
+                        |service, request| Box::pin(service.restore_images(request)),
                     )
                 }
                 "/omma.v1.BackupService/FinishRestore" => {
@@ -3225,7 +3294,7 @@ pub mod backup_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.finish_restore(request),
+                        |service, request| Box::pin(service.finish_restore(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -5013,70 +5082,100 @@ pub mod cluster_service_server {
     ///
     /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
     /// assigns the slots to groups, and the groups' replicas to nodes.
-    #[tonic::async_trait]
     pub trait ClusterService: Send + Sync + 'static {
         /// Returns the status of the cluster. Queries every shard node, and lists those that do not respond as unreachable.
-        async fn get_cluster_status(
+        fn get_cluster_status(
             &self,
             request: tonic::Request<super::GetClusterStatusRequest>,
-        ) -> Result<tonic::Response<super::GetClusterStatusResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::GetClusterStatusResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Starts moving all replicas off a node. NodeStatus.state shows when the node is drained.
-        async fn drain_node(
+        fn drain_node(
             &self,
             request: tonic::Request<super::DrainNodeRequest>,
-        ) -> Result<tonic::Response<super::DrainNodeResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DrainNodeResponse>, tonic::Status>,
+        > + Send;
         /// Lets a draining or drained node hold replicas again.
-        async fn undrain_node(
+        fn undrain_node(
             &self,
             request: tonic::Request<super::UndrainNodeRequest>,
-        ) -> Result<tonic::Response<super::UndrainNodeResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::UndrainNodeResponse>, tonic::Status>,
+        > + Send;
         /// Permanently removes a drained node. It can only rejoin as a new node with an empty data directory.
-        async fn remove_node(
+        fn remove_node(
             &self,
             request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> Result<tonic::Response<super::RemoveNodeResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::RemoveNodeResponse>, tonic::Status>,
+        > + Send;
         /// Pauses all moves of replicas and slots until ResumeMoves. Unfinished moves stay as they are.
-        async fn pause_moves(
+        fn pause_moves(
             &self,
             request: tonic::Request<super::PauseMovesRequest>,
-        ) -> Result<tonic::Response<super::PauseMovesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::PauseMovesResponse>, tonic::Status>,
+        > + Send;
         /// Resumes moves of replicas and slots.
-        async fn resume_moves(
+        fn resume_moves(
             &self,
             request: tonic::Request<super::ResumeMovesRequest>,
-        ) -> Result<tonic::Response<super::ResumeMovesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ResumeMovesResponse>, tonic::Status>,
+        > + Send;
         /// Lists the replicas that are moving between nodes (at most one per group), and the slots that are moving between
         /// groups.
-        async fn list_moves(
+        fn list_moves(
             &self,
             request: tonic::Request<super::ListMovesRequest>,
-        ) -> Result<tonic::Response<super::ListMovesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListMovesResponse>, tonic::Status>,
+        > + Send;
         /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
         /// GetClusterStatus and ListMoves show the progress.
-        async fn set_group_count(
+        fn set_group_count(
             &self,
             request: tonic::Request<super::SetGroupCountRequest>,
-        ) -> Result<tonic::Response<super::SetGroupCountResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::SetGroupCountResponse>, tonic::Status>,
+        > + Send;
         /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
         /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
         ///
         /// Without lost_node_ids, this is a dry run. If every group has a quorum, nothing is changed. It is therefore safe to
         /// repeat the request, which also completes an interrupted recovery.
-        async fn recover_cluster(
+        fn recover_cluster(
             &self,
             request: tonic::Request<super::RecoverClusterRequest>,
-        ) -> Result<tonic::Response<super::RecoverClusterResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::RecoverClusterResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Starts an erasure: every shard node rewrites its files, so that no byte of anything that has been deleted so far
         /// remains in its data folder. GetErasure shows the progress. Nodes also erase on their own, once a day.
-        async fn erase_deleted_data(
+        fn erase_deleted_data(
             &self,
             request: tonic::Request<super::EraseDeletedDataRequest>,
-        ) -> Result<tonic::Response<super::EraseDeletedDataResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::EraseDeletedDataResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns which shard nodes have completed an erasure.
-        async fn get_erasure(
+        fn get_erasure(
             &self,
             request: tonic::Request<super::GetErasureRequest>,
-        ) -> Result<tonic::Response<super::GetErasureResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetErasureResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(ClusterServiceServer, ClusterService, "omma.v1.ClusterService");
     impl<S: ClusterService> ClusterServiceServer<S> {
@@ -5092,7 +5191,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_cluster_status(request),
+                        |service, request| Box::pin(service.get_cluster_status(request)),
                     )
                 }
                 "/omma.v1.ClusterService/DrainNode" => {
@@ -5100,7 +5199,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.drain_node(request),
+                        |service, request| Box::pin(service.drain_node(request)),
                     )
                 }
                 "/omma.v1.ClusterService/UndrainNode" => {
@@ -5108,7 +5207,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.undrain_node(request),
+                        |service, request| Box::pin(service.undrain_node(request)),
                     )
                 }
                 "/omma.v1.ClusterService/RemoveNode" => {
@@ -5116,7 +5215,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.remove_node(request),
+                        |service, request| Box::pin(service.remove_node(request)),
                     )
                 }
                 "/omma.v1.ClusterService/PauseMoves" => {
@@ -5124,7 +5223,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.pause_moves(request),
+                        |service, request| Box::pin(service.pause_moves(request)),
                     )
                 }
                 "/omma.v1.ClusterService/ResumeMoves" => {
@@ -5132,7 +5231,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.resume_moves(request),
+                        |service, request| Box::pin(service.resume_moves(request)),
                     )
                 }
                 "/omma.v1.ClusterService/ListMoves" => {
@@ -5140,7 +5239,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_moves(request),
+                        |service, request| Box::pin(service.list_moves(request)),
                     )
                 }
                 "/omma.v1.ClusterService/SetGroupCount" => {
@@ -5148,7 +5247,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.set_group_count(request),
+                        |service, request| Box::pin(service.set_group_count(request)),
                     )
                 }
                 "/omma.v1.ClusterService/RecoverCluster" => {
@@ -5156,7 +5255,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.recover_cluster(request),
+                        |service, request| Box::pin(service.recover_cluster(request)),
                     )
                 }
                 "/omma.v1.ClusterService/EraseDeletedData" => {
@@ -5164,7 +5263,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.erase_deleted_data(request),
+                        |service, request| Box::pin(service.erase_deleted_data(request)),
                     )
                 }
                 "/omma.v1.ClusterService/GetErasure" => {
@@ -5172,7 +5271,7 @@ pub mod cluster_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_erasure(request),
+                        |service, request| Box::pin(service.get_erasure(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -5903,41 +6002,55 @@ pub mod job_service_server {
     ///
     /// A collection's updates and deletions by filter run one at a time, in the order in which they were accepted. A write by
     /// ID takes effect after all that were accepted before it: it first applies the unfinished ones to its own image.
-    #[tonic::async_trait]
     pub trait JobService: Send + Sync + 'static {
         /// Lists all unfinished jobs and the latest 100 finished ones, newest first.
-        async fn list_jobs(
+        fn list_jobs(
             &self,
             request: tonic::Request<super::ListJobsRequest>,
-        ) -> Result<tonic::Response<super::ListJobsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListJobsResponse>, tonic::Status>,
+        > + Send;
         /// Returns one job. Fails with JOB_NOT_FOUND if it does not exist, or is no longer retained.
-        async fn get_job(
+        fn get_job(
             &self,
             request: tonic::Request<super::GetJobRequest>,
-        ) -> Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetJobResponse>, tonic::Status>,
+        > + Send;
         /// Lists the images that a job skipped and that are still unprocessed, ordered by ID. Requires read permission.
-        async fn list_skipped_images(
+        fn list_skipped_images(
             &self,
             request: tonic::Request<super::ListSkippedImagesRequest>,
-        ) -> Result<tonic::Response<super::ListSkippedImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListSkippedImagesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Pauses a job until ResumeJob. Each shard group first finishes its current step, which takes about two seconds.
         /// A paused update still applies to an image before a write by ID changes that image.
         /// Fails with JOB_ENDED if the job is done or canceled. Only admins can pause, resume or cancel backfill jobs.
-        async fn pause_job(
+        fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
-        ) -> Result<tonic::Response<super::PauseJobResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::PauseJobResponse>, tonic::Status>,
+        > + Send;
         /// Resumes a paused or failed job where it stopped. Retrying a ResumeJob, PauseJob or CancelJob request returns the
         /// job's current state.
-        async fn resume_job(
+        fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
-        ) -> Result<tonic::Response<super::ResumeJobResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ResumeJobResponse>, tonic::Status>,
+        > + Send;
         /// Permanently stops a job after its current step. Completed work is not rolled back.
-        async fn cancel_job(
+        fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
-        ) -> Result<tonic::Response<super::CancelJobResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::CancelJobResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(JobServiceServer, JobService, "omma.v1.JobService");
     impl<S: JobService> JobServiceServer<S> {
@@ -5953,7 +6066,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_jobs(request),
+                        |service, request| Box::pin(service.list_jobs(request)),
                     )
                 }
                 "/omma.v1.JobService/GetJob" => {
@@ -5961,7 +6074,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_job(request),
+                        |service, request| Box::pin(service.get_job(request)),
                     )
                 }
                 "/omma.v1.JobService/ListSkippedImages" => {
@@ -5969,7 +6082,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_skipped_images(request),
+                        |service, request| Box::pin(service.list_skipped_images(request)),
                     )
                 }
                 "/omma.v1.JobService/PauseJob" => {
@@ -5977,7 +6090,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.pause_job(request),
+                        |service, request| Box::pin(service.pause_job(request)),
                     )
                 }
                 "/omma.v1.JobService/ResumeJob" => {
@@ -5985,7 +6098,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.resume_job(request),
+                        |service, request| Box::pin(service.resume_job(request)),
                     )
                 }
                 "/omma.v1.JobService/CancelJob" => {
@@ -5993,7 +6106,7 @@ pub mod job_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.cancel_job(request),
+                        |service, request| Box::pin(service.cancel_job(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -6678,37 +6791,61 @@ pub mod duplicate_service_server {
     /// Finds duplicates and near-duplicates. The vector index proposes candidates, and geometric verification of their
     /// thumbnails confirms them. Without thumbnails, only identical images are found. This service never deletes an image.
     /// It never pairs the images of different namespaces: see Collection.namespaced.
-    #[tonic::async_trait]
     pub trait DuplicateService: Send + Sync + 'static {
         /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
         /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
         /// returned instead. A job only examines images that are new or changed since the previous job.
-        async fn find_duplicates(
+        fn find_duplicates(
             &self,
             request: tonic::Request<super::FindDuplicatesRequest>,
-        ) -> Result<tonic::Response<super::FindDuplicatesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::FindDuplicatesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Lists the groups that the latest job found, ordered by ID.
-        async fn list_duplicates(
+        fn list_duplicates(
             &self,
             request: tonic::Request<super::ListDuplicatesRequest>,
-        ) -> Result<tonic::Response<super::ListDuplicatesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListDuplicatesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Stores a user's decisions about duplicates. A decision lasts until it is reset, or until the image's content is
         /// replaced.
-        async fn decide_duplicates(
+        fn decide_duplicates(
             &self,
             request: tonic::Request<super::DecideDuplicatesRequest>,
-        ) -> Result<tonic::Response<super::DecideDuplicatesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::DecideDuplicatesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the stored duplicates of one image. It needs no job, and stores nothing.
-        async fn search_duplicates(
+        fn search_duplicates(
             &self,
             request: tonic::Request<super::SearchDuplicatesRequest>,
-        ) -> Result<tonic::Response<super::SearchDuplicatesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::SearchDuplicatesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Lists the images of a collection that have duplicates in another collection, one page at a time. It needs no job,
         /// and stores nothing.
-        async fn compare_collections(
+        fn compare_collections(
             &self,
             request: tonic::Request<super::CompareCollectionsRequest>,
-        ) -> Result<tonic::Response<super::CompareCollectionsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::CompareCollectionsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
     }
     crate::server_type!(
         DuplicateServiceServer, DuplicateService, "omma.v1.DuplicateService"
@@ -6726,7 +6863,7 @@ pub mod duplicate_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.find_duplicates(request),
+                        |service, request| Box::pin(service.find_duplicates(request)),
                     )
                 }
                 "/omma.v1.DuplicateService/ListDuplicates" => {
@@ -6734,7 +6871,7 @@ pub mod duplicate_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_duplicates(request),
+                        |service, request| Box::pin(service.list_duplicates(request)),
                     )
                 }
                 "/omma.v1.DuplicateService/DecideDuplicates" => {
@@ -6742,7 +6879,7 @@ pub mod duplicate_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.decide_duplicates(request),
+                        |service, request| Box::pin(service.decide_duplicates(request)),
                     )
                 }
                 "/omma.v1.DuplicateService/SearchDuplicates" => {
@@ -6750,7 +6887,7 @@ pub mod duplicate_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.search_duplicates(request),
+                        |service, request| Box::pin(service.search_duplicates(request)),
                     )
                 }
                 "/omma.v1.DuplicateService/CompareCollections" => {
@@ -6758,7 +6895,7 @@ pub mod duplicate_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.compare_collections(request),
+                        |service, request| Box::pin(service.compare_collections(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -8124,15 +8261,16 @@ pub mod image_service_server {
     ///
     /// Attributes are the key-value pairs that clients set on an image. A field is a value that the collection's schema
     /// defines for each image, such as an embedding or OCR text. A shard group is a shard with its replicas.
-    #[tonic::async_trait]
     pub trait ImageService: Send + Sync + 'static {
         /// Inserts or replaces a batch of images, with a separate result for each. Shortly before the deadline (30 s by
         /// default), the images that have been processed are stored, and the others fail with OVERLOADED. Resend those, or
         /// retry the request to resume it. If no image has been processed, the whole request fails with OVERLOADED.
-        async fn upsert_images(
+        fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
-        ) -> Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>,
+        > + Send;
         type IngestImagesStream: tonic::codegen::tokio_stream::Stream<
                 Item = Result<super::IngestImagesResponse, tonic::Status>,
             >
@@ -8143,54 +8281,84 @@ pub mod image_service_server {
         /// its batch nor the stream. The server applies backpressure while too many messages are in flight. It ends the stream
         /// with UNAVAILABLE if it shuts down or the connection is too old. In that case, resend the unacknowledged messages
         /// unchanged on a new stream.
-        async fn ingest_images(
+        fn ingest_images(
             &self,
             request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
-        ) -> Result<tonic::Response<Self::IngestImagesStream>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<Self::IngestImagesStream>, tonic::Status>,
+        > + Send;
         /// Sets and removes attributes of stored images (a partial update). Each update is atomic and has its own result, so
         /// concurrent updates of different attributes all take effect.
-        async fn update_attributes(
+        fn update_attributes(
             &self,
             request: tonic::Request<super::UpdateAttributesRequest>,
-        ) -> Result<tonic::Response<super::UpdateAttributesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::UpdateAttributesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
-        async fn update_matching_images(
+        fn update_matching_images(
             &self,
             request: tonic::Request<super::UpdateMatchingImagesRequest>,
-        ) -> Result<tonic::Response<super::UpdateMatchingImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::UpdateMatchingImagesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns one image. Fails with NOT_FOUND if it does not exist.
-        async fn get_image(
+        fn get_image(
             &self,
             request: tonic::Request<super::GetImageRequest>,
-        ) -> Result<tonic::Response<super::GetImageResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetImageResponse>, tonic::Status>,
+        > + Send;
         /// Returns up to 1000 images, omitting those that do not exist. The response is limited to 4 MiB: see remaining_ids.
-        async fn batch_get_images(
+        fn batch_get_images(
             &self,
             request: tonic::Request<super::BatchGetImagesRequest>,
-        ) -> Result<tonic::Response<super::BatchGetImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::BatchGetImagesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Deletes images by ID. Ignores IDs that do not exist.
-        async fn delete_images(
+        fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
-        ) -> Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>,
+        > + Send;
         /// Lists images with pagination, ordered by ID, creation time or an attribute. An image is returned exactly once if it
         /// exists during the whole listing and its sort key does not change.
-        async fn list_images(
+        fn list_images(
             &self,
             request: tonic::Request<super::ListImagesRequest>,
-        ) -> Result<tonic::Response<super::ListImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListImagesResponse>, tonic::Status>,
+        > + Send;
         /// Counts the images that match a filter, in total and for each value of some attributes (facets).
-        async fn count_images(
+        fn count_images(
             &self,
             request: tonic::Request<super::CountImagesRequest>,
-        ) -> Result<tonic::Response<super::CountImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::CountImagesResponse>, tonic::Status>,
+        > + Send;
         /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
         /// The job is queued behind the collection's earlier updates and deletions by filter. Later writes take effect after it.
-        async fn delete_matching_images(
+        fn delete_matching_images(
             &self,
             request: tonic::Request<super::DeleteMatchingImagesRequest>,
-        ) -> Result<tonic::Response<super::DeleteMatchingImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::DeleteMatchingImagesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
     }
     crate::server_type!(ImageServiceServer, ImageService, "omma.v1.ImageService");
     impl<S: ImageService> ImageServiceServer<S> {
@@ -8206,7 +8374,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.upsert_images(request),
+                        |service, request| Box::pin(service.upsert_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/IngestImages" => {
@@ -8214,7 +8382,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.ingest_images(request),
+                        |service, request| Box::pin(service.ingest_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/UpdateAttributes" => {
@@ -8222,7 +8390,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.update_attributes(request),
+                        |service, request| Box::pin(service.update_attributes(request)),
                     )
                 }
                 "/omma.v1.ImageService/UpdateMatchingImages" => {
@@ -8230,7 +8398,9 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.update_matching_images(request),
+                        |service, request| Box::pin(
+                            service.update_matching_images(request),
+                        ),
                     )
                 }
                 "/omma.v1.ImageService/GetImage" => {
@@ -8238,7 +8408,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_image(request),
+                        |service, request| Box::pin(service.get_image(request)),
                     )
                 }
                 "/omma.v1.ImageService/BatchGetImages" => {
@@ -8246,7 +8416,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.batch_get_images(request),
+                        |service, request| Box::pin(service.batch_get_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/DeleteImages" => {
@@ -8254,7 +8424,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_images(request),
+                        |service, request| Box::pin(service.delete_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/ListImages" => {
@@ -8262,7 +8432,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_images(request),
+                        |service, request| Box::pin(service.list_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/CountImages" => {
@@ -8270,7 +8440,7 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.count_images(request),
+                        |service, request| Box::pin(service.count_images(request)),
                     )
                 }
                 "/omma.v1.ImageService/DeleteMatchingImages" => {
@@ -8278,7 +8448,9 @@ pub mod image_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_matching_images(request),
+                        |service, request| Box::pin(
+                            service.delete_matching_images(request),
+                        ),
                     )
                 }
                 _ => server::unimplemented(),
@@ -8570,32 +8742,42 @@ pub mod model_service_server {
     use crate::stubs::server;
     /// Manages the cluster's models. Servers never download a model: a client uploads its files once, and the shard nodes
     /// copy them from each other by digest.
-    #[tonic::async_trait]
     pub trait ModelService: Send + Sync + 'static {
         /// Lists the cluster's models, ordered by name.
-        async fn list_models(
+        fn list_models(
             &self,
             request: tonic::Request<super::ListModelsRequest>,
-        ) -> Result<tonic::Response<super::ListModelsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListModelsResponse>, tonic::Status>,
+        > + Send;
         /// Uploads a chunk of a model file. A request without data returns how many bytes the cluster already has. Files that
         /// belong to no model are deleted after an hour.
-        async fn upload_model_file(
+        fn upload_model_file(
             &self,
             request: tonic::Request<super::UploadModelFileRequest>,
-        ) -> Result<tonic::Response<super::UploadModelFileResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::UploadModelFileResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Makes the shard nodes fetch, verify and load a model. Poll until the response contains the model, which is then
         /// registered in the cluster. Fails with UNUSABLE_MODEL if a node cannot run it or has too little memory, and with
         /// MODEL_EXISTS if a different model has the same name.
-        async fn load_model(
+        fn load_model(
             &self,
             request: tonic::Request<super::LoadModelRequest>,
-        ) -> Result<tonic::Response<super::LoadModelResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::LoadModelResponse>, tonic::Status>,
+        > + Send;
         /// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
         /// of all collections.
-        async fn delete_model(
+        fn delete_model(
             &self,
             request: tonic::Request<super::DeleteModelRequest>,
-        ) -> Result<tonic::Response<super::DeleteModelResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DeleteModelResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(ModelServiceServer, ModelService, "omma.v1.ModelService");
     impl<S: ModelService> ModelServiceServer<S> {
@@ -8611,7 +8793,7 @@ pub mod model_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_models(request),
+                        |service, request| Box::pin(service.list_models(request)),
                     )
                 }
                 "/omma.v1.ModelService/UploadModelFile" => {
@@ -8619,7 +8801,7 @@ pub mod model_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.upload_model_file(request),
+                        |service, request| Box::pin(service.upload_model_file(request)),
                     )
                 }
                 "/omma.v1.ModelService/LoadModel" => {
@@ -8627,7 +8809,7 @@ pub mod model_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.load_model(request),
+                        |service, request| Box::pin(service.load_model(request)),
                     )
                 }
                 "/omma.v1.ModelService/DeleteModel" => {
@@ -8635,7 +8817,7 @@ pub mod model_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_model(request),
+                        |service, request| Box::pin(service.delete_model(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -9665,30 +9847,37 @@ pub mod search_service_client {
 pub mod search_service_server {
     use crate::stubs::server;
     /// Searches images by image, text or embedding.
-    #[tonic::async_trait]
     pub trait SearchService: Send + Sync + 'static {
         /// Runs one query, and returns a page of hits.
-        async fn search(
+        fn search(
             &self,
             request: tonic::Request<super::SearchRequest>,
-        ) -> Result<tonic::Response<super::SearchResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::SearchResponse>, tonic::Status>,
+        > + Send;
         /// Runs up to 64 queries, with a separate result for each. A query whose hits do not fit into the 4 MiB response fails
         /// with MESSAGE_TOO_LARGE, and should be sent to Search instead.
-        async fn batch_search(
+        fn batch_search(
             &self,
             request: tonic::Request<super::BatchSearchRequest>,
-        ) -> Result<tonic::Response<super::BatchSearchResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::BatchSearchResponse>, tonic::Status>,
+        > + Send;
         /// Recommends images based on liked and disliked examples. The likes are clustered into interests, and each interest
         /// contributes a proportional share of the hits.
-        async fn recommend(
+        fn recommend(
             &self,
             request: tonic::Request<super::RecommendRequest>,
-        ) -> Result<tonic::Response<super::RecommendResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::RecommendResponse>, tonic::Status>,
+        > + Send;
         /// Returns the embeddings of up to 64 images or strings, with a separate result for each. It stores nothing.
-        async fn embed(
+        fn embed(
             &self,
             request: tonic::Request<super::EmbedRequest>,
-        ) -> Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::EmbedResponse>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(SearchServiceServer, SearchService, "omma.v1.SearchService");
     impl<S: SearchService> SearchServiceServer<S> {
@@ -9704,7 +9893,7 @@ pub mod search_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.search(request),
+                        |service, request| Box::pin(service.search(request)),
                     )
                 }
                 "/omma.v1.SearchService/BatchSearch" => {
@@ -9712,7 +9901,7 @@ pub mod search_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.batch_search(request),
+                        |service, request| Box::pin(service.batch_search(request)),
                     )
                 }
                 "/omma.v1.SearchService/Recommend" => {
@@ -9720,7 +9909,7 @@ pub mod search_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.recommend(request),
+                        |service, request| Box::pin(service.recommend(request)),
                     )
                 }
                 "/omma.v1.SearchService/Embed" => {
@@ -9728,7 +9917,7 @@ pub mod search_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.embed(request),
+                        |service, request| Box::pin(service.embed(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -10176,29 +10365,45 @@ pub mod subscription_service_client {
 pub mod subscription_service_server {
     use crate::stubs::server;
     /// Manages stored queries that produce an event whenever a matching image is written, like Elasticsearch's percolator.
-    #[tonic::async_trait]
     pub trait SubscriptionService: Send + Sync + 'static {
         /// Creates a subscription. After it returns, each upsert or update that creates or changes a matching image produces
         /// exactly one event. Restoring a backup produces no events. Fails with SUBSCRIPTION_EXISTS if the name is taken.
-        async fn create_subscription(
+        fn create_subscription(
             &self,
             request: tonic::Request<super::CreateSubscriptionRequest>,
-        ) -> Result<tonic::Response<super::CreateSubscriptionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::CreateSubscriptionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Lists the subscriptions of a collection, the oldest first.
-        async fn list_subscriptions(
+        fn list_subscriptions(
             &self,
             request: tonic::Request<super::ListSubscriptionsRequest>,
-        ) -> Result<tonic::Response<super::ListSubscriptionsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListSubscriptionsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Deletes a subscription and its events.
-        async fn delete_subscription(
+        fn delete_subscription(
             &self,
             request: tonic::Request<super::DeleteSubscriptionRequest>,
-        ) -> Result<tonic::Response<super::DeleteSubscriptionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::DeleteSubscriptionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the events after a cursor. The events of all acknowledged writes are visible.
-        async fn list_events(
+        fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
-        ) -> Result<tonic::Response<super::ListEventsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListEventsResponse>, tonic::Status>,
+        > + Send;
         type FollowEventsStream: tonic::codegen::tokio_stream::Stream<
                 Item = Result<super::FollowEventsResponse, tonic::Status>,
             >
@@ -10206,10 +10411,12 @@ pub mod subscription_service_server {
             + 'static;
         /// Streams the events after a cursor, and then each new event. The first message is sent immediately, and another at
         /// least every 15 seconds. If the stream ends, reconnect with the last cursor.
-        async fn follow_events(
+        fn follow_events(
             &self,
             request: tonic::Request<super::FollowEventsRequest>,
-        ) -> Result<tonic::Response<Self::FollowEventsStream>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<Self::FollowEventsStream>, tonic::Status>,
+        > + Send;
     }
     crate::server_type!(
         SubscriptionServiceServer, SubscriptionService, "omma.v1.SubscriptionService"
@@ -10227,7 +10434,7 @@ pub mod subscription_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.create_subscription(request),
+                        |service, request| Box::pin(service.create_subscription(request)),
                     )
                 }
                 "/omma.v1.SubscriptionService/ListSubscriptions" => {
@@ -10235,7 +10442,7 @@ pub mod subscription_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_subscriptions(request),
+                        |service, request| Box::pin(service.list_subscriptions(request)),
                     )
                 }
                 "/omma.v1.SubscriptionService/DeleteSubscription" => {
@@ -10243,7 +10450,7 @@ pub mod subscription_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_subscription(request),
+                        |service, request| Box::pin(service.delete_subscription(request)),
                     )
                 }
                 "/omma.v1.SubscriptionService/ListEvents" => {
@@ -10251,7 +10458,7 @@ pub mod subscription_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_events(request),
+                        |service, request| Box::pin(service.list_events(request)),
                     )
                 }
                 "/omma.v1.SubscriptionService/FollowEvents" => {
@@ -10259,7 +10466,7 @@ pub mod subscription_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.follow_events(request),
+                        |service, request| Box::pin(service.follow_events(request)),
                     )
                 }
                 _ => server::unimplemented(),

@@ -30,7 +30,6 @@ use crate::cluster::{Cluster, peers};
 use crate::node::Node;
 use crate::sources;
 
-#[tonic::async_trait]
 impl MetadataService for Node {
     async fn get_metadata(&self, request: Request<GetMetadataRequest>) -> RpcResult<GetMetadataResponse> {
         let deadline = Deadline::from_metadata(request.metadata());

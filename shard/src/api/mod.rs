@@ -175,7 +175,6 @@ fn hold_memory_until_sent(mut response: http::Response<Body>) -> http::Response<
 /// deadline.
 macro_rules! shard_service {
     ($($rpc:ident($request:ty) -> $response:ty = $method:ident;)*) => {
-        #[tonic::async_trait]
         impl ShardService for ShardApi {
             $(async fn $rpc(&self, request: Request<$request>) -> RpcResult<$response> {
                 let deadline = Deadline::from_metadata(request.metadata());

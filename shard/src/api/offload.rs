@@ -43,7 +43,6 @@ impl OffloadApi {
     }
 }
 
-#[tonic::async_trait]
 impl OffloadService for OffloadApi {
     type RunTasksStream = BoxStream<'static, Result<RunTasksResponse, Status>>;
 

@@ -27,7 +27,6 @@ fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
     node.replicas.get(group).ok_or_else(|| errors::unknown_group(group))
 }
 
-#[tonic::async_trait]
 impl PlacementService for Node {
     /// Reports the state of this node and its replicas, from which the metadata leader plans moves.
     async fn observe_node(&self, _: Request<ObserveNodeRequest>) -> RpcResult<ObserveNodeResponse> {

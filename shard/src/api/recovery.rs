@@ -15,7 +15,6 @@ use crate::cluster::recovery;
 use crate::node::Node;
 use crate::replicas::propose::NO_COLLECTION;
 
-#[tonic::async_trait]
 impl RecoveryService for Node {
     async fn run_recovery(&self, request: Request<RunRecoveryRequest>) -> RpcResult<RunRecoveryResponse> {
         let deadline = Deadline::from_metadata(request.metadata());

@@ -28,7 +28,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, Filter};
 use omma_proto_internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesResponse, GroupHit, Summaries};
 
-use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
+use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome, StageRun};
 use crate::search::ranker::MAX_RETRIEVALS;
 
 /// The number of the last retrieval, in which the shard groups exclude all hidden images themselves.
@@ -50,7 +50,6 @@ impl DropHidden {
     }
 }
 
-#[tonic::async_trait]
 impl Stage for DropHidden {
     fn name(&self) -> &'static str {
         "drop_hidden"
@@ -60,51 +59,53 @@ impl Stage for DropHidden {
         &[DUPLICATES]
     }
 
-    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        assert_eq!(
-            context.plan.stages[0].name(),
-            self.name(),
-            "hidden hits are dropped first"
-        );
-        let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref())?;
-        if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
-            return Ok(StageOutcome::Done);
-        }
-
-        let orphans = find_orphans(context, Some(kept_copy_keys.values().copied().collect())).await?;
-        kept_copy_keys.retain(|_, key| !orphans.contains(*key));
-
-        let candidate_count = context.plan.candidate_count();
-        let is_collapsed = context.plan.query.collapse.is_some();
-        let is_hidden: Vec<bool> = ranking
-            .hits
-            .iter()
-            .map(|hit| kept_copy_keys.contains_key(&hit.id))
-            .collect();
-        if !needs_more_hits(&is_hidden, candidate_count, ranking.reached_limit, is_collapsed) {
-            ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
-            ranking
-                .extra_candidates
-                .retain(|hit| !kept_copy_keys.contains_key(&hit.id));
-            return Ok(StageOutcome::Done);
-        }
-
-        let retrieval = if context.retrieval_number + 1 < FINAL_RETRIEVAL {
-            let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
-            let keys: BTreeSet<i64> = kept_copy_keys.into_values().collect();
-            Retrieval {
-                limit: candidate_count + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
-                excluded: Some(has_key(KEPT_COPY_ATTRIBUTE, &keys)),
+    fn run<'a>(&'a self, context: &'a mut StageContext<'_>, ranking: &'a mut Ranking) -> StageRun<'a> {
+        Box::pin(async move {
+            assert_eq!(
+                context.plan.stages[0].name(),
+                self.name(),
+                "hidden hits are dropped first"
+            );
+            let mut kept_copy_keys = take_kept_copy_keys(ranking, context.plan.query.summaries.as_ref())?;
+            if kept_copy_keys.is_empty() || context.retrieval_number == FINAL_RETRIEVAL {
+                return Ok(StageOutcome::Done);
             }
-        } else {
-            let orphans = find_orphans(context, None).await?;
-            context.reader.context.memory.reserve(orphans.filter_bytes())?;
-            Retrieval {
-                limit: candidate_count,
-                excluded: Some(orphans.hidden_filter()),
+
+            let orphans = find_orphans(context, Some(kept_copy_keys.values().copied().collect())).await?;
+            kept_copy_keys.retain(|_, key| !orphans.contains(*key));
+
+            let candidate_count = context.plan.candidate_count();
+            let is_collapsed = context.plan.query.collapse.is_some();
+            let is_hidden: Vec<bool> = ranking
+                .hits
+                .iter()
+                .map(|hit| kept_copy_keys.contains_key(&hit.id))
+                .collect();
+            if !needs_more_hits(&is_hidden, candidate_count, ranking.reached_limit, is_collapsed) {
+                ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
+                ranking
+                    .extra_candidates
+                    .retain(|hit| !kept_copy_keys.contains_key(&hit.id));
+                return Ok(StageOutcome::Done);
             }
-        };
-        Ok(StageOutcome::Retrieve(retrieval))
+
+            let retrieval = if context.retrieval_number + 1 < FINAL_RETRIEVAL {
+                let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
+                let keys: BTreeSet<i64> = kept_copy_keys.into_values().collect();
+                Retrieval {
+                    limit: candidate_count + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
+                    excluded: Some(has_key(KEPT_COPY_ATTRIBUTE, &keys)),
+                }
+            } else {
+                let orphans = find_orphans(context, None).await?;
+                context.reader.context.memory.reserve(orphans.filter_bytes())?;
+                Retrieval {
+                    limit: candidate_count,
+                    excluded: Some(orphans.hidden_filter()),
+                }
+            };
+            Ok(StageOutcome::Retrieve(retrieval))
+        })
     }
 }
 

@@ -3,10 +3,9 @@
 //! The range of scores depends on the model. Relevance is the score mapped to the range from 0 to 1, using the model's
 //! calibration ([`ScoreScale`]). A hit is geometrically verified if a comparison of pixels found the query image in it.
 
-use omma_common::error::ApiError;
 use omma_proto_internal::v1::ScoreScale;
 
-use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome, StageRun};
 use crate::search::relevance::score_for_relevance;
 
 /// The minimum scores that hits must reach before boosting.
@@ -39,24 +38,25 @@ impl Threshold {
     }
 }
 
-#[tonic::async_trait]
 impl Stage for Threshold {
     fn name(&self) -> &'static str {
         "threshold"
     }
 
-    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        // Subtracting the boost has a rounding error, so do not repeat a check that the shard groups have made.
-        let is_checked = context.plan.query.min_unboosted_score.is_some();
-        let Ranking { hits, verified_ids, .. } = ranking;
-        hits.retain(|hit| {
-            let score = hit.score - hit.boost;
-            if verified_ids.contains(&hit.id) {
-                score >= self.min_score
-            } else {
-                is_checked || score >= self.min_unverified_score
-            }
-        });
-        Ok(StageOutcome::Done)
+    fn run<'a>(&'a self, context: &'a mut StageContext<'_>, ranking: &'a mut Ranking) -> StageRun<'a> {
+        Box::pin(async move {
+            // Subtracting the boost has a rounding error, so do not repeat a check that the shard groups have made.
+            let is_checked = context.plan.query.min_unboosted_score.is_some();
+            let Ranking { hits, verified_ids, .. } = ranking;
+            hits.retain(|hit| {
+                let score = hit.score - hit.boost;
+                if verified_ids.contains(&hit.id) {
+                    score >= self.min_score
+                } else {
+                    is_checked || score >= self.min_unverified_score
+                }
+            });
+            Ok(StageOutcome::Done)
+        })
     }
 }

@@ -18,7 +18,7 @@ use omma_proto_internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, 
 use crate::reads::{any_node, get};
 use crate::router::GroupReader;
 use crate::search::encode::EncodedQuery;
-use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome};
+use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome, StageRun};
 use crate::search::retrievers::add_knn;
 
 /// The maximum number of images to verify.
@@ -197,7 +197,6 @@ impl Verify {
     }
 }
 
-#[tonic::async_trait]
 impl Stage for Verify {
     fn name(&self) -> &'static str {
         "verify"
@@ -207,35 +206,37 @@ impl Stage for Verify {
         output_count.max(MAX_CANDIDATES)
     }
 
-    async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let reader = context.reader;
-        let started = Instant::now();
-        let ids = self.candidates(ranking);
-        if ids.is_empty() {
-            return Ok(StageOutcome::Done);
-        }
-        let locations = self.locate(reader, &ids).await?;
-
-        let Ranking {
-            hits,
-            extra_candidates,
-            verified_ids,
-            rerank_time,
-            ..
-        } = ranking;
-        hits.extend(
-            extra_candidates.extract_if(.., |hit| self.can_promote_candidates && locations.contains_key(&hit.id)),
-        );
-        for hit in hits.iter_mut() {
-            if let Some(location) = locations.get(&hit.id) {
-                let is_part_of_image = location.width * location.height < WHOLE_IMAGE_AREA;
-                hit.r#box = is_part_of_image.then_some(*location);
+    fn run<'a>(&'a self, context: &'a mut StageContext<'_>, ranking: &'a mut Ranking) -> StageRun<'a> {
+        Box::pin(async move {
+            let reader = context.reader;
+            let started = Instant::now();
+            let ids = self.candidates(ranking);
+            if ids.is_empty() {
+                return Ok(StageOutcome::Done);
             }
-        }
-        *verified_ids = locations.into_keys().collect();
-        *rerank_time = Some(started.elapsed());
-        ranking.sort_verified_first();
-        Ok(StageOutcome::Done)
+            let locations = self.locate(reader, &ids).await?;
+
+            let Ranking {
+                hits,
+                extra_candidates,
+                verified_ids,
+                rerank_time,
+                ..
+            } = ranking;
+            hits.extend(
+                extra_candidates.extract_if(.., |hit| self.can_promote_candidates && locations.contains_key(&hit.id)),
+            );
+            for hit in hits.iter_mut() {
+                if let Some(location) = locations.get(&hit.id) {
+                    let is_part_of_image = location.width * location.height < WHOLE_IMAGE_AREA;
+                    hit.r#box = is_part_of_image.then_some(*location);
+                }
+            }
+            *verified_ids = locations.into_keys().collect();
+            *rerank_time = Some(started.elapsed());
+            ranking.sort_verified_first();
+            Ok(StageOutcome::Done)
+        })
     }
 }
 

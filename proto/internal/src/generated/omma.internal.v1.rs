@@ -4620,28 +4620,38 @@ pub mod metadata_service_client {
 pub mod metadata_service_server {
     use omma_proto::stubs::server;
     /// Serves the cluster metadata, and lets nodes join the cluster.
-    #[tonic::async_trait]
     pub trait MetadataService: Send + Sync + 'static {
         /// Returns the node's copy of the metadata. A linearizable read fails with NOT_LEADER if the node cannot serve it.
-        async fn get_metadata(
+        fn get_metadata(
             &self,
             request: tonic::Request<super::GetMetadataRequest>,
-        ) -> Result<tonic::Response<super::GetMetadataResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetMetadataResponse>, tonic::Status>,
+        > + Send;
         /// Proposes a metadata command. Must be sent to the metadata leader.
-        async fn propose_metadata(
+        fn propose_metadata(
             &self,
             request: tonic::Request<super::ProposeMetadataRequest>,
-        ) -> Result<tonic::Response<super::ProposeMetadataResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ProposeMetadataResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
-        async fn discover(
+        fn discover(
             &self,
             request: tonic::Request<super::DiscoverRequest>,
-        ) -> Result<tonic::Response<super::DiscoverResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DiscoverResponse>, tonic::Status>,
+        > + Send;
         /// Adds a node to the cluster, as a learner of the metadata group. Must be sent to the metadata leader.
-        async fn join(
+        fn join(
             &self,
             request: tonic::Request<super::JoinRequest>,
-        ) -> Result<tonic::Response<super::JoinResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::JoinResponse>, tonic::Status>,
+        > + Send;
     }
     omma_proto::server_type!(
         MetadataServiceServer, MetadataService, "omma.internal.v1.MetadataService"
@@ -4659,7 +4669,7 @@ pub mod metadata_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_metadata(request),
+                        |service, request| Box::pin(service.get_metadata(request)),
                     )
                 }
                 "/omma.internal.v1.MetadataService/ProposeMetadata" => {
@@ -4667,7 +4677,7 @@ pub mod metadata_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.propose_metadata(request),
+                        |service, request| Box::pin(service.propose_metadata(request)),
                     )
                 }
                 "/omma.internal.v1.MetadataService/Discover" => {
@@ -4675,7 +4685,7 @@ pub mod metadata_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.discover(request),
+                        |service, request| Box::pin(service.discover(request)),
                     )
                 }
                 "/omma.internal.v1.MetadataService/Join" => {
@@ -4683,7 +4693,7 @@ pub mod metadata_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.join(request),
+                        |service, request| Box::pin(service.join(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -4913,13 +4923,17 @@ pub mod offload_service_server {
     /// shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses.
     ///
     /// An encoder node may only use this service and ShardService.ReadModelFile.
-    #[tonic::async_trait]
     pub trait OffloadService: Send + Sync + 'static {
         /// Returns the shard nodes to connect to, and the models to load.
-        async fn get_encoder_config(
+        fn get_encoder_config(
             &self,
             request: tonic::Request<super::GetEncoderConfigRequest>,
-        ) -> Result<tonic::Response<super::GetEncoderConfigResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::GetEncoderConfigResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         type RunTasksStream: tonic::codegen::tokio_stream::Stream<
                 Item = Result<super::RunTasksResponse, tonic::Status>,
             >
@@ -4927,10 +4941,12 @@ pub mod offload_service_server {
             + 'static;
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
         /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
-        async fn run_tasks(
+        fn run_tasks(
             &self,
             request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
-        ) -> Result<tonic::Response<Self::RunTasksStream>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<Self::RunTasksStream>, tonic::Status>,
+        > + Send;
     }
     omma_proto::server_type!(
         OffloadServiceServer, OffloadService, "omma.internal.v1.OffloadService"
@@ -4948,7 +4964,7 @@ pub mod offload_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_encoder_config(request),
+                        |service, request| Box::pin(service.get_encoder_config(request)),
                     )
                 }
                 "/omma.internal.v1.OffloadService/RunTasks" => {
@@ -4956,7 +4972,7 @@ pub mod offload_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.run_tasks(request),
+                        |service, request| Box::pin(service.run_tasks(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -5486,36 +5502,51 @@ pub mod raft_service_client {
 pub mod raft_service_server {
     use omma_proto::stubs::server;
     /// Raft messages between replicas. Also the format of stored log entries, votes and memberships.
-    #[tonic::async_trait]
     pub trait RaftService: Send + Sync + 'static {
-        async fn vote(
+        fn vote(
             &self,
             request: tonic::Request<super::VoteRequest>,
-        ) -> Result<tonic::Response<super::VoteResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::VoteResponse>, tonic::Status>,
+        > + Send;
         /// Heartbeats and single append requests.
-        async fn append(
+        fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
-        ) -> Result<tonic::Response<super::AppendResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::AppendResponse>, tonic::Status>,
+        > + Send;
         type StreamAppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = Result<super::AppendResponse, tonic::Status>,
             >
             + Send
             + 'static;
         /// Log replication. Requests are pipelined; the responses have the same order.
-        async fn stream_append(
+        fn stream_append(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
-        ) -> Result<tonic::Response<Self::StreamAppendStream>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<Self::StreamAppendStream>, tonic::Status>,
+        > + Send;
         /// The first message has the header, the last one the trailer, and the others have chunks.
-        async fn install_snapshot(
+        fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
-        ) -> Result<tonic::Response<super::InstallSnapshotResponse>, tonic::Status>;
-        async fn transfer_leader(
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::InstallSnapshotResponse>,
+                tonic::Status,
+            >,
+        > + Send;
+        fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::TransferLeaderResponse>,
+                tonic::Status,
+            >,
+        > + Send;
     }
     omma_proto::server_type!(
         RaftServiceServer, RaftService, "omma.internal.v1.RaftService"
@@ -5533,7 +5564,7 @@ pub mod raft_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.vote(request),
+                        |service, request| Box::pin(service.vote(request)),
                     )
                 }
                 "/omma.internal.v1.RaftService/Append" => {
@@ -5541,7 +5572,7 @@ pub mod raft_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.append(request),
+                        |service, request| Box::pin(service.append(request)),
                     )
                 }
                 "/omma.internal.v1.RaftService/StreamAppend" => {
@@ -5549,7 +5580,7 @@ pub mod raft_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.stream_append(request),
+                        |service, request| Box::pin(service.stream_append(request)),
                     )
                 }
                 "/omma.internal.v1.RaftService/InstallSnapshot" => {
@@ -5557,7 +5588,7 @@ pub mod raft_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.install_snapshot(request),
+                        |service, request| Box::pin(service.install_snapshot(request)),
                     )
                 }
                 "/omma.internal.v1.RaftService/TransferLeader" => {
@@ -5565,7 +5596,7 @@ pub mod raft_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.transfer_leader(request),
+                        |service, request| Box::pin(service.transfer_leader(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -6109,54 +6140,74 @@ pub mod placement_service_server {
     use omma_proto::stubs::server;
     /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
     /// ObserveNode must be sent to the leader of the affected group.
-    #[tonic::async_trait]
     pub trait PlacementService: Send + Sync + 'static {
         /// Returns the node's identity, the state of its replicas, and what is on its disk.
-        async fn observe_node(
+        fn observe_node(
             &self,
             request: tonic::Request<super::ObserveNodeRequest>,
-        ) -> Result<tonic::Response<super::ObserveNodeResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ObserveNodeResponse>, tonic::Status>,
+        > + Send;
         /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
         /// membership_log_index, so that late or repeated requests have no effect.
-        async fn change_members(
+        fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
-        ) -> Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>,
+        > + Send;
         /// Applies one step of a slot move, if it is the next one.
-        async fn advance_slot_move(
+        fn advance_slot_move(
             &self,
             request: tonic::Request<super::AdvanceSlotMoveRequest>,
-        ) -> Result<tonic::Response<super::AdvanceSlotMoveResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::AdvanceSlotMoveResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Reads the next batch of changes from the source group of a slot move.
-        async fn export_slots(
+        fn export_slots(
             &self,
             request: tonic::Request<super::ExportSlotsRequest>,
-        ) -> Result<tonic::Response<super::ExportSlotsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ExportSlotsResponse>, tonic::Status>,
+        > + Send;
         /// Applies a batch of changes to the target group of a slot move.
-        async fn import_slots(
+        fn import_slots(
             &self,
             request: tonic::Request<super::ImportSlotsRequest>,
-        ) -> Result<tonic::Response<super::ImportSlotsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ImportSlotsResponse>, tonic::Status>,
+        > + Send;
         /// Deletes a batch of images whose slots have moved to another group.
-        async fn purge_slots(
+        fn purge_slots(
             &self,
             request: tonic::Request<super::PurgeSlotsRequest>,
-        ) -> Result<tonic::Response<super::PurgeSlotsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::PurgeSlotsResponse>, tonic::Status>,
+        > + Send;
         /// Reads the next batch of subscription events from a group that is being removed from the cluster.
-        async fn export_events(
+        fn export_events(
             &self,
             request: tonic::Request<super::ExportEventsRequest>,
-        ) -> Result<tonic::Response<super::ExportEventsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ExportEventsResponse>, tonic::Status>,
+        > + Send;
         /// Stores a batch of exported events in another group.
-        async fn import_events(
+        fn import_events(
             &self,
             request: tonic::Request<super::ImportEventsRequest>,
-        ) -> Result<tonic::Response<super::ImportEventsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ImportEventsResponse>, tonic::Status>,
+        > + Send;
         /// Returns a log index that covers every write that the group has acknowledged so far.
-        async fn get_read_index(
+        fn get_read_index(
             &self,
             request: tonic::Request<super::GetReadIndexRequest>,
-        ) -> Result<tonic::Response<super::GetReadIndexResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetReadIndexResponse>, tonic::Status>,
+        > + Send;
     }
     omma_proto::server_type!(
         PlacementServiceServer, PlacementService, "omma.internal.v1.PlacementService"
@@ -6174,7 +6225,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.observe_node(request),
+                        |service, request| Box::pin(service.observe_node(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/ChangeMembers" => {
@@ -6182,7 +6233,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.change_members(request),
+                        |service, request| Box::pin(service.change_members(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/AdvanceSlotMove" => {
@@ -6190,7 +6241,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.advance_slot_move(request),
+                        |service, request| Box::pin(service.advance_slot_move(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/ExportSlots" => {
@@ -6198,7 +6249,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.export_slots(request),
+                        |service, request| Box::pin(service.export_slots(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/ImportSlots" => {
@@ -6206,7 +6257,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.import_slots(request),
+                        |service, request| Box::pin(service.import_slots(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/PurgeSlots" => {
@@ -6214,7 +6265,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.purge_slots(request),
+                        |service, request| Box::pin(service.purge_slots(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/ExportEvents" => {
@@ -6222,7 +6273,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.export_events(request),
+                        |service, request| Box::pin(service.export_events(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/ImportEvents" => {
@@ -6230,7 +6281,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.import_events(request),
+                        |service, request| Box::pin(service.import_events(request)),
                     )
                 }
                 "/omma.internal.v1.PlacementService/GetReadIndex" => {
@@ -6238,7 +6289,7 @@ pub mod placement_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_read_index(request),
+                        |service, request| Box::pin(service.get_read_index(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -6545,33 +6596,45 @@ pub mod recovery_service_client {
 pub mod recovery_service_server {
     use omma_proto::stubs::server;
     /// Recovery from quorum loss. A coordinator sends RunRecovery to one shard node, which sends the other RPCs.
-    #[tonic::async_trait]
     pub trait RecoveryService: Send + Sync + 'static {
         /// See omma.v1.ClusterService.RecoverCluster.
-        async fn run_recovery(
+        fn run_recovery(
             &self,
             request: tonic::Request<super::RunRecoveryRequest>,
-        ) -> Result<tonic::Response<super::RunRecoveryResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::RunRecoveryResponse>, tonic::Status>,
+        > + Send;
         /// Reports what the node has stored.
-        async fn inspect_node(
+        fn inspect_node(
             &self,
             request: tonic::Request<super::InspectNodeRequest>,
-        ) -> Result<tonic::Response<super::InspectNodeResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::InspectNodeResponse>, tonic::Status>,
+        > + Send;
         /// Durably moves the node to a later generation.
-        async fn raise_fence(
+        fn raise_fence(
             &self,
             request: tonic::Request<super::RaiseFenceRequest>,
-        ) -> Result<tonic::Response<super::RaiseFenceResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::RaiseFenceResponse>, tonic::Status>,
+        > + Send;
         /// Applies a replica's whole log, and replaces its membership without consensus. Creates the replica if necessary.
-        async fn force_quorum(
+        fn force_quorum(
             &self,
             request: tonic::Request<super::ForceQuorumRequest>,
-        ) -> Result<tonic::Response<super::ForceQuorumResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ForceQuorumResponse>, tonic::Status>,
+        > + Send;
         /// Proposes ResetSlots. Must be sent to the group's leader.
-        async fn reset_group_slots(
+        fn reset_group_slots(
             &self,
             request: tonic::Request<super::ResetGroupSlotsRequest>,
-        ) -> Result<tonic::Response<super::ResetGroupSlotsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ResetGroupSlotsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
     }
     omma_proto::server_type!(
         RecoveryServiceServer, RecoveryService, "omma.internal.v1.RecoveryService"
@@ -6589,7 +6652,7 @@ pub mod recovery_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.run_recovery(request),
+                        |service, request| Box::pin(service.run_recovery(request)),
                     )
                 }
                 "/omma.internal.v1.RecoveryService/InspectNode" => {
@@ -6597,7 +6660,7 @@ pub mod recovery_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.inspect_node(request),
+                        |service, request| Box::pin(service.inspect_node(request)),
                     )
                 }
                 "/omma.internal.v1.RecoveryService/RaiseFence" => {
@@ -6605,7 +6668,7 @@ pub mod recovery_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.raise_fence(request),
+                        |service, request| Box::pin(service.raise_fence(request)),
                     )
                 }
                 "/omma.internal.v1.RecoveryService/ForceQuorum" => {
@@ -6613,7 +6676,7 @@ pub mod recovery_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.force_quorum(request),
+                        |service, request| Box::pin(service.force_quorum(request)),
                     )
                 }
                 "/omma.internal.v1.RecoveryService/ResetGroupSlots" => {
@@ -6621,7 +6684,7 @@ pub mod recovery_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.reset_group_slots(request),
+                        |service, request| Box::pin(service.reset_group_slots(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -8609,149 +8672,228 @@ pub mod shard_service_server {
     ///
     /// A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them.
     /// In all requests, the field `client` identifies the original client, for fair queuing.
-    #[tonic::async_trait]
     pub trait ShardService: Send + Sync + 'static {
         /// Computes the images' fields, proposes them as one command, and responds once it is applied.
-        async fn upsert_images(
+        fn upsert_images(
             &self,
             request: tonic::Request<super::UpsertImagesRequest>,
-        ) -> Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::UpsertImagesResponse>, tonic::Status>,
+        > + Send;
         /// Returns the results of an earlier attempt of an upsert, without writing anything.
-        async fn replay_upsert(
+        fn replay_upsert(
             &self,
             request: tonic::Request<super::ReplayUpsertRequest>,
-        ) -> Result<tonic::Response<super::ReplayUpsertResponse>, tonic::Status>;
-        async fn delete_images(
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ReplayUpsertResponse>, tonic::Status>,
+        > + Send;
+        fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
-        ) -> Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>;
-        async fn get_images(
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::DeleteImagesResponse>, tonic::Status>,
+        > + Send;
+        fn get_images(
             &self,
             request: tonic::Request<super::GetImagesRequest>,
-        ) -> Result<tonic::Response<super::GetImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetImagesResponse>, tonic::Status>,
+        > + Send;
         /// Returns the nearest images of one group.
-        async fn search_group(
+        fn search_group(
             &self,
             request: tonic::Request<super::SearchGroupRequest>,
-        ) -> Result<tonic::Response<super::SearchGroupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::SearchGroupResponse>, tonic::Status>,
+        > + Send;
         /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
         /// node cannot serve immediately.
-        async fn search_groups(
+        fn search_groups(
             &self,
             request: tonic::Request<super::SearchGroupsRequest>,
-        ) -> Result<tonic::Response<super::SearchGroupsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::SearchGroupsResponse>, tonic::Status>,
+        > + Send;
         /// Finds the duplicates of images in all groups. Any node can serve it.
-        async fn match_images(
+        fn match_images(
             &self,
             request: tonic::Request<super::MatchImagesRequest>,
-        ) -> Result<tonic::Response<super::MatchImagesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::MatchImagesResponse>, tonic::Status>,
+        > + Send;
         /// Updates the DuplicateState of images, and responds once the change is applied.
-        async fn change_duplicates(
+        fn change_duplicates(
             &self,
             request: tonic::Request<super::ChangeDuplicatesRequest>,
-        ) -> Result<tonic::Response<super::ChangeDuplicatesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ChangeDuplicatesResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
         /// references in this group, and the visible images that references could point to.
-        async fn get_kept_copies(
+        fn get_kept_copies(
             &self,
             request: tonic::Request<super::GetKeptCopiesRequest>,
-        ) -> Result<tonic::Response<super::GetKeptCopiesResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetKeptCopiesResponse>, tonic::Status>,
+        > + Send;
         /// Locates an image within thumbnails by geometric verification. Any node can serve it.
-        async fn locate_image(
+        fn locate_image(
             &self,
             request: tonic::Request<super::LocateImageRequest>,
-        ) -> Result<tonic::Response<super::LocateImageResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::LocateImageResponse>, tonic::Status>,
+        > + Send;
         /// Embeds an image file.
-        async fn encode_image(
+        fn encode_image(
             &self,
             request: tonic::Request<super::EncodeImageRequest>,
-        ) -> Result<tonic::Response<super::EncodeImageResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::EncodeImageResponse>, tonic::Status>,
+        > + Send;
         /// Embeds a string.
-        async fn encode_text(
+        fn encode_text(
             &self,
             request: tonic::Request<super::EncodeTextRequest>,
-        ) -> Result<tonic::Response<super::EncodeTextResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::EncodeTextResponse>, tonic::Status>,
+        > + Send;
         /// Returns a page of one group's images.
-        async fn list_group(
+        fn list_group(
             &self,
             request: tonic::Request<super::ListGroupRequest>,
-        ) -> Result<tonic::Response<super::ListGroupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ListGroupResponse>, tonic::Status>,
+        > + Send;
         /// Counts one group's images.
-        async fn count_group(
+        fn count_group(
             &self,
             request: tonic::Request<super::CountGroupRequest>,
-        ) -> Result<tonic::Response<super::CountGroupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::CountGroupResponse>, tonic::Status>,
+        > + Send;
         /// Removes a collection from a group permanently.
-        async fn drop_collection(
+        fn drop_collection(
             &self,
             request: tonic::Request<super::DropCollectionRequest>,
-        ) -> Result<tonic::Response<super::DropCollectionResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::DropCollectionResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the state of this node and its replicas.
-        async fn get_node_status(
+        fn get_node_status(
             &self,
             request: tonic::Request<super::GetNodeStatusRequest>,
-        ) -> Result<tonic::Response<super::GetNodeStatusResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetNodeStatusResponse>, tonic::Status>,
+        > + Send;
         /// Returns digests of one of this node's replicas at recent applied indexes, to compare them with other replicas.
-        async fn get_digests(
+        fn get_digests(
             &self,
             request: tonic::Request<super::GetDigestsRequest>,
-        ) -> Result<tonic::Response<super::GetDigestsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetDigestsResponse>, tonic::Status>,
+        > + Send;
         /// Starts a snapshot of a collection on the leader's replica, for a backup.
-        async fn begin_group_backup(
+        fn begin_group_backup(
             &self,
             request: tonic::Request<super::BeginGroupBackupRequest>,
-        ) -> Result<tonic::Response<super::BeginGroupBackupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::BeginGroupBackupResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Reads records of a snapshot on this node's replica.
-        async fn read_group_backup(
+        fn read_group_backup(
             &self,
             request: tonic::Request<super::ReadGroupBackupRequest>,
-        ) -> Result<tonic::Response<super::ReadGroupBackupResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ReadGroupBackupResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Stores the records of a backup, and responds once they are applied.
-        async fn import_records(
+        fn import_records(
             &self,
             request: tonic::Request<super::ImportRecordsRequest>,
-        ) -> Result<tonic::Response<super::ImportRecordsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ImportRecordsResponse>, tonic::Status>,
+        > + Send;
         /// Stores a part of a model's file on this node.
-        async fn store_model_file(
+        fn store_model_file(
             &self,
             request: tonic::Request<super::StoreModelFileRequest>,
-        ) -> Result<tonic::Response<super::StoreModelFileResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::StoreModelFileResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Reads a part of a model's file, for another node.
-        async fn read_model_file(
+        fn read_model_file(
             &self,
             request: tonic::Request<super::ReadModelFileRequest>,
-        ) -> Result<tonic::Response<super::ReadModelFileResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ReadModelFileResponse>, tonic::Status>,
+        > + Send;
         /// Makes this node fetch, verify and load a new model. Returns its vector space once it is loaded.
-        async fn prepare_model(
+        fn prepare_model(
             &self,
             request: tonic::Request<super::PrepareModelRequest>,
-        ) -> Result<tonic::Response<super::PrepareModelResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::PrepareModelResponse>, tonic::Status>,
+        > + Send;
         /// Applies a projection to an embedding. Any node can serve it.
-        async fn project_embedding(
+        fn project_embedding(
             &self,
             request: tonic::Request<super::ProjectEmbeddingRequest>,
-        ) -> Result<tonic::Response<super::ProjectEmbeddingResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ProjectEmbeddingResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the data of a field's weights, which are stored like model files. Any node can serve it.
-        async fn read_weights(
+        fn read_weights(
             &self,
             request: tonic::Request<super::ReadWeightsRequest>,
-        ) -> Result<tonic::Response<super::ReadWeightsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::ReadWeightsResponse>, tonic::Status>,
+        > + Send;
         /// Informs the group of a new field, subscription or job. From then on, the group rejects writes that were prepared
         /// with an older schema, were not matched against the subscription, or were not ordered after the job.
-        async fn announce_schema(
+        fn announce_schema(
             &self,
             request: tonic::Request<super::AnnounceSchemaRequest>,
-        ) -> Result<tonic::Response<super::AnnounceSchemaResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::AnnounceSchemaResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the next page of a subscription's events from one group.
-        async fn list_group_events(
+        fn list_group_events(
             &self,
             request: tonic::Request<super::ListGroupEventsRequest>,
-        ) -> Result<tonic::Response<super::ListGroupEventsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::ListGroupEventsResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Returns the subscriptions that have new events in one group, across all collections.
-        async fn poll_events(
+        fn poll_events(
             &self,
             request: tonic::Request<super::PollEventsRequest>,
-        ) -> Result<tonic::Response<super::PollEventsResponse>, tonic::Status>;
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::PollEventsResponse>, tonic::Status>,
+        > + Send;
     }
     omma_proto::server_type!(
         ShardServiceServer, ShardService, "omma.internal.v1.ShardService"
@@ -8769,7 +8911,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.upsert_images(request),
+                        |service, request| Box::pin(service.upsert_images(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ReplayUpsert" => {
@@ -8777,7 +8919,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.replay_upsert(request),
+                        |service, request| Box::pin(service.replay_upsert(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/DeleteImages" => {
@@ -8785,7 +8927,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.delete_images(request),
+                        |service, request| Box::pin(service.delete_images(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/GetImages" => {
@@ -8793,7 +8935,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_images(request),
+                        |service, request| Box::pin(service.get_images(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/SearchGroup" => {
@@ -8801,7 +8943,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.search_group(request),
+                        |service, request| Box::pin(service.search_group(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/SearchGroups" => {
@@ -8809,7 +8951,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.search_groups(request),
+                        |service, request| Box::pin(service.search_groups(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/MatchImages" => {
@@ -8817,7 +8959,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.match_images(request),
+                        |service, request| Box::pin(service.match_images(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ChangeDuplicates" => {
@@ -8825,7 +8967,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.change_duplicates(request),
+                        |service, request| Box::pin(service.change_duplicates(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/GetKeptCopies" => {
@@ -8833,7 +8975,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_kept_copies(request),
+                        |service, request| Box::pin(service.get_kept_copies(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/LocateImage" => {
@@ -8841,7 +8983,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.locate_image(request),
+                        |service, request| Box::pin(service.locate_image(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/EncodeImage" => {
@@ -8849,7 +8991,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.encode_image(request),
+                        |service, request| Box::pin(service.encode_image(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/EncodeText" => {
@@ -8857,7 +8999,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.encode_text(request),
+                        |service, request| Box::pin(service.encode_text(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ListGroup" => {
@@ -8865,7 +9007,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_group(request),
+                        |service, request| Box::pin(service.list_group(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/CountGroup" => {
@@ -8873,7 +9015,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.count_group(request),
+                        |service, request| Box::pin(service.count_group(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/DropCollection" => {
@@ -8881,7 +9023,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.drop_collection(request),
+                        |service, request| Box::pin(service.drop_collection(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/GetNodeStatus" => {
@@ -8889,7 +9031,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_node_status(request),
+                        |service, request| Box::pin(service.get_node_status(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/GetDigests" => {
@@ -8897,7 +9039,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.get_digests(request),
+                        |service, request| Box::pin(service.get_digests(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/BeginGroupBackup" => {
@@ -8905,7 +9047,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.begin_group_backup(request),
+                        |service, request| Box::pin(service.begin_group_backup(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ReadGroupBackup" => {
@@ -8913,7 +9055,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.read_group_backup(request),
+                        |service, request| Box::pin(service.read_group_backup(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ImportRecords" => {
@@ -8921,7 +9063,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.import_records(request),
+                        |service, request| Box::pin(service.import_records(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/StoreModelFile" => {
@@ -8929,7 +9071,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.store_model_file(request),
+                        |service, request| Box::pin(service.store_model_file(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ReadModelFile" => {
@@ -8937,7 +9079,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.read_model_file(request),
+                        |service, request| Box::pin(service.read_model_file(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/PrepareModel" => {
@@ -8945,7 +9087,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.prepare_model(request),
+                        |service, request| Box::pin(service.prepare_model(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ProjectEmbedding" => {
@@ -8953,7 +9095,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.project_embedding(request),
+                        |service, request| Box::pin(service.project_embedding(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ReadWeights" => {
@@ -8961,7 +9103,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.read_weights(request),
+                        |service, request| Box::pin(service.read_weights(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/AnnounceSchema" => {
@@ -8969,7 +9111,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.announce_schema(request),
+                        |service, request| Box::pin(service.announce_schema(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/ListGroupEvents" => {
@@ -8977,7 +9119,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.list_group_events(request),
+                        |service, request| Box::pin(service.list_group_events(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/PollEvents" => {
@@ -8985,7 +9127,7 @@ pub mod shard_service_server {
                         service,
                         limits,
                         request,
-                        |service, request| service.poll_events(request),
+                        |service, request| Box::pin(service.poll_events(request)),
                     )
                 }
                 _ => server::unimplemented(),

@@ -40,7 +40,6 @@ impl From<MalformedMessage> for Status {
 /// The gRPC service for all replicas of a [`RaftHost`].
 pub struct RaftApi(pub Arc<RaftHost>);
 
-#[tonic::async_trait]
 impl RaftService for RaftApi {
     type StreamAppendStream = BoxStream<'static, Result<AppendResponse, Status>>;
 
