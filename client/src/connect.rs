@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use omma_common::limits::{DEFAULT_DEADLINE_SECONDS, MAX_MESSAGE_BYTES};
 use omma_common::tls::{Dialer, PlaintextPolicy, ServerTrust};
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::call::{Credentials, Omma, Settings};
 use crate::error::{ClientError, TransportFailure, format_error_chain};
@@ -119,7 +120,7 @@ impl Builder {
     pub async fn connect(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
         let credentials = self.credentials()?;
-        let channel = endpoint.connect_with_connector(dialer).await.map_err(|error| {
+        let channel = open_channel(&endpoint, dialer).await.map_err(|error| {
             let message = format!("cannot connect to {}: {}", self.endpoint, format_error_chain(&error));
             ClientError::transport(TransportFailure::from_error(&error), message)
         })?;
@@ -179,6 +180,11 @@ impl Builder {
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
         Ok((endpoint, dialer))
     }
+}
+
+/// The future is boxed, so that the caller's crate does not compile its own HTTP/2 client.
+fn open_channel(endpoint: &Endpoint, dialer: Dialer) -> BoxFuture<'_, Result<Channel, tonic::transport::Error>> {
+    Box::pin(endpoint.connect_with_connector(dialer))
 }
 
 /// Turns `host:port` into `http://host:port`.

@@ -17,8 +17,10 @@ const TOKENIZER_EXPANSION_FACTOR: u64 = 8;
 const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
 /// The memory that one inference of an ONNX export is assumed to need.
 const EXPORT_INFERENCE_BYTES: u64 = 32 << 20;
-/// One inference of a transformer needs about a byte for this many weights.
+/// One inference of a transformer needs about a byte for this many weights, for each [`USUAL_PATCH_COUNT`] patches.
 const WEIGHTS_PER_INFERENCE_BYTE: u64 = 8;
+/// Encoders have up to this many patches. A detector has up to nine times as many.
+const USUAL_PATCH_COUNT: u64 = 256;
 const BYTES_PER_INT8: u64 = 1;
 const BYTES_PER_FLOAT: u64 = 4;
 
@@ -98,12 +100,17 @@ impl Footprint {
         } else {
             0
         };
+        let input_size = layout::read_preprocessing(folder)?.output_size().unwrap_or_default();
+        let patch_count = model
+            .patch_count(input_size)
+            .map_err(|error| unusable_model(&name, error))?;
         Ok(Self {
             image_encoder_bytes,
             text_encoder_bytes,
             tokenizer_bytes,
             gpu_test_bytes,
-            inference_bytes: image_weight_count / WEIGHTS_PER_INFERENCE_BYTE,
+            inference_bytes: (image_weight_count / WEIGHTS_PER_INFERENCE_BYTE)
+                .saturating_mul(patch_count.div_ceil(USUAL_PATCH_COUNT)),
         })
     }
 
@@ -118,5 +125,30 @@ impl Footprint {
             .saturating_add(self.inference_bytes.saturating_mul(workers))
             .saturating_add(self.gpu_test_bytes)
             .saturating_add(self.tokenizer_bytes * TOKENIZER_EXPANSION_FACTOR)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::tests::config;
+    use crate::transformer::tests::modified_copy;
+
+    #[test]
+    fn the_memory_of_an_inference_grows_with_the_patches() {
+        let inference_bytes = |side: u32| {
+            let folder = modified_copy("siglip", "preprocessor_config.json", |bytes| {
+                let mut settings: Value = serde_json::from_slice(bytes).unwrap();
+                settings["size"] = json!({ "width": side, "height": side });
+                *bytes = settings.to_string().into();
+            });
+            let source = ModelSource::Directory(folder.path().to_owned());
+            Footprint::estimate(&source, &config()).unwrap().inference_bytes
+        };
+        assert!(inference_bytes(32) > 0);
+        assert_eq!(inference_bytes(64), inference_bytes(32));
+        assert_eq!(inference_bytes(512), 4 * inference_bytes(256));
     }
 }

@@ -29,9 +29,8 @@ pub(super) async fn connect(dialer: &PeerDialer, address: &str) -> Result<PeerCh
     let endpoint = dialer
         .endpoint(address)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let channel = endpoint
-        .connect_timeout(RPC_TIMEOUT)
-        .connect_with_connector(dialer.clone())
+    let channel = dialer
+        .connect(&endpoint.connect_timeout(RPC_TIMEOUT))
         .await
         .map_err(|error| Status::unavailable(format!("cannot reach {address}: {}", format_error_chain(&error))))?;
     Ok(InterceptedService::new(channel, dialer.generation().clone()))

@@ -91,6 +91,11 @@ impl PeerDialer {
             .initial_connection_window_size(16 << 20);
         Ok(endpoint.connect_with_connector_lazy(self.clone()))
     }
+
+    /// Connects at once. The future is boxed, so that the caller's crate does not compile its own HTTP/2 client.
+    pub fn connect<'a>(&self, endpoint: &'a Endpoint) -> BoxFuture<'a, Result<Channel, tonic::transport::Error>> {
+        Box::pin(endpoint.connect_with_connector(self.clone()))
+    }
 }
 
 impl tower::Service<Uri> for PeerDialer {

@@ -1,6 +1,5 @@
 //! Demotes hubs, which are hits that are similar to most other top hits. See [`omma_learn::demote_hubs`].
 
-
 use crate::reads::get;
 use crate::search::plan::{Ranking, Stage, StageContext, StageOutcome, StageRun};
 

@@ -41,6 +41,16 @@ const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
     class_token: Some("embeddings.cls_token"),
 };
 
+/// Returns the name of the tensor that embeds the patches. Its shape is `[channels, 3, patch size, patch size]`.
+pub(super) fn patch_kernel(architecture: Architecture) -> String {
+    let names = match architecture {
+        Architecture::Siglip => SIGLIP_EMBEDDING,
+        Architecture::Clip | Architecture::OwlVit => CLIP_EMBEDDING,
+        Architecture::Dinov2 => DINO_EMBEDDING,
+    };
+    format!("{}.weight", names.patches)
+}
+
 /// Builds the graph for images of `size`, given as height and width.
 pub(super) fn build_graph(
     mut layers: EncoderBuilder<'_>,
