@@ -207,7 +207,8 @@ pub struct EncoderArgs {
     /// Maximum number of images in the encoder's queue. One tenant can use half of the queue, and a third for writes.
     #[arg(long, default_value_t = EncoderConfig::default().max_queued_images, value_name = "IMAGES")]
     pub max_encoder_queue: usize,
-    /// Number of images, and of texts, that each model embeds at once on a CPU. The default is one per core.
+    /// Number of images, and of texts, that each model embeds at once on a CPU, for each of queries, writes and jobs.
+    /// The default is one per core. It does not limit the cores that are used.
     #[arg(long, value_name = "WORKERS")]
     pub encoder_workers: Option<usize>,
     /// Maximum number of images in an inference batch. The default depends on the device.

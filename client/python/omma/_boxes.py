@@ -22,8 +22,10 @@ class Box(NamedTuple):
 
 def box_from_proto(message: pb.Hit | pb.Relation | pb.Event) -> Box | None:
     """Returns the box of a message, if it has one."""
+    if not message.HasField("box"):
+        return None
     box = message.box
-    return Box(box.left, box.top, box.width, box.height) if message.HasField("box") else None
+    return Box(box.left, box.top, box.width, box.height)
 
 
 def box_to_proto(box: Any) -> pb.BoundingBox:

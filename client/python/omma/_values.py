@@ -175,6 +175,9 @@ def value_from_proto(value: pb.AttributeValue) -> Value:
 
 def attributes_from_proto(attributes: Mapping[str, pb.AttributeValue]) -> dict[str, Value]:
     """Converts attributes, ordered by name."""
+    # Iterating over a protobuf container takes microseconds even if it is empty, as most of a hit's are.
+    if not attributes:
+        return {}
     return {name: value_from_proto(attributes[name]) for name in sorted(attributes)}
 
 

@@ -176,10 +176,10 @@ class Hit(_Displayable):
             seed_id=hit.seed_id,
             moment=Moment._from_proto(hit.moment) if hit.HasField("moment") else None,
             fields=attributes_from_proto(hit.fields),
-            scores=dict(hit.scores),
+            scores=dict(hit.scores) if hit.scores else {},
             thumbnail=hit.thumbnail or None,
-            objects=tuple(map(object_from_proto, hit.objects)),
-            matches=tuple(map(TextMatch._from_proto, hit.matches)),
+            objects=tuple(map(object_from_proto, hit.objects)) if hit.objects else (),
+            matches=tuple(map(TextMatch._from_proto, hit.matches)) if hit.matches else (),
             explanation=Explanation._from_proto(hit.explanation) if hit.HasField("explanation") else None,
         )
 
@@ -237,6 +237,7 @@ class Image(_Displayable):
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
+        embeddings = sorted(image.embeddings.items()) if image.embeddings else []
         return Image(
             id=image.id,
             attributes=attributes_from_proto(image.attributes),
@@ -244,12 +245,12 @@ class Image(_Displayable):
             thumbnail=image.thumbnail or None,
             created=to_datetime(image.create_time) if image.HasField("create_time") else None,
             etag=image.etag,
-            embeddings={name: array("f", vector.values) for name, vector in sorted(image.embeddings.items())},
+            embeddings={name: array("f", vector.values) for name, vector in embeddings},
             needs_content=image.needs_content,
             file_attributes=attributes_from_proto(image.file_attributes),
             fields=attributes_from_proto(image.fields),
-            objects=tuple(map(object_from_proto, image.objects)),
-            lines=tuple(map(TextLine._from_proto, image.lines)),
+            objects=tuple(map(object_from_proto, image.objects)) if image.objects else (),
+            lines=tuple(map(TextLine._from_proto, image.lines)) if image.lines else (),
             external_version=image.external_version if image.HasField("external_version") else None,
         )
 

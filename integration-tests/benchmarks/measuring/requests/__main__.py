@@ -53,7 +53,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("photos", type=Path, help=f"a folder with at least {MIN_PHOTOS} small .jpg files, and ideally 500 or more")
     add("--binary", type=Path, default=OMMA, metavar="FILE", help="the `omma` to measure (default: the release build)")
     add("--baseline", type=Path, metavar="FILE", help="the `omma` of an earlier release, to measure beside it")
-    add("--server-flag", action="append", default=[], metavar="FLAG", help="for `omma serve`, but not the baseline's")
+    add("--server-flag", action="append", default=[], metavar="FLAG", help="as in --server-flag=--x; not for --baseline")
     add("--parts", type=split_names, default=list(PARTS), metavar="NAMES", help="separated by commas (default: all)")
     add("--interfaces", type=split_names, default=list(INTERFACES), metavar="NAMES", help=f"of {','.join(INTERFACES)}")
     add("--large-photos", type=Path, metavar="FOLDER", help="files for `decoding`, besides the generated ones")
@@ -62,7 +62,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--cores", type=int, default=2, metavar="N", help="the cores of a server (default: %(default)s)")
     add("--rounds", type=int, default=3, metavar="N", help="how often the contenders alternate (default: %(default)s)")
     add("--scale", type=float, default=1.0, metavar="FACTOR", help="multiplies the number of requests in a round")
-    add("--cache", type=Path, default=WORK / "requests", metavar="FOLDER", help="keeps indexes, models and inputs")
+    add("--cache", type=Path, default=WORK / "requests", metavar="FOLDER", help="for 25 GB (default: %(default)s)")
     add("--prepare", action="store_true", help="only fill the cache, which needs no idle machine")
     add("--record", action="store_true", help="record the ratios for this class of CPU, instead of failing")
     return parser
@@ -73,9 +73,10 @@ def find_problem(arguments: argparse.Namespace) -> str | None:
     for names, known in ((arguments.parts, PARTS), (arguments.interfaces, INTERFACES)):
         if unknown := [name for name in names if name not in known]:
             return f"unknown name {unknown[0]!r}: choose from {', '.join(known)}"
-    for binary in filter(None, (arguments.binary, arguments.baseline)):
-        if not binary.is_file():
-            return f"{binary} is missing: build it with `cargo build --release`"
+    if not arguments.binary.is_file():
+        return f"{arguments.binary} is missing: build it with `cargo build --release`"
+    if arguments.baseline and not arguments.baseline.is_file():
+        return f"{arguments.baseline} is missing: --baseline must name the `omma` of an earlier release"
 
     if len(list(arguments.photos.rglob("*.jpg"))) < MIN_PHOTOS:
         return f"{arguments.photos} must be a folder with at least {MIN_PHOTOS} .jpg files"

@@ -62,12 +62,12 @@ def cpu_seconds_with_children() -> float:
     return time.process_time() + children.ru_utime + children.ru_stime
 
 
-def time_request(send: Callable[[], object]) -> float:
+def time_request(call: Call, send: Callable[[], object]) -> float:
     started_at = time.perf_counter()
     result = send()
     latency = time.perf_counter() - started_at
     if not result:
-        raise RequestError("a request had no effect, or found nothing")
+        raise RequestError(f"a request had no effect, or found nothing: {call!r:.300}")
     return latency
 
 
@@ -87,5 +87,5 @@ class ThreadedInterface(abc.ABC):
         cpu_before = cpu_seconds_with_children()
         started_at = time.perf_counter()
         with ThreadPoolExecutor(clients) as pool:
-            latencies = list(pool.map(time_request, requests))
+            latencies = list(pool.map(time_request, calls, requests))
         return Timing(latencies, time.perf_counter() - started_at, cpu_seconds_with_children() - cpu_before)

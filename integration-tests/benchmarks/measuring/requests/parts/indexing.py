@@ -22,6 +22,8 @@ QUERIES_PER_ROUND = 70
 WRITERS = 4
 # A single client pauses for up to this long, so that its queries arrive while the cores work on images.
 MAX_PAUSE_SECONDS = 0.04
+# The bound for a class of CPUs that has no record.
+MAX_SLOWDOWN = 3.0
 
 
 class Case(NamedTuple):
@@ -103,6 +105,6 @@ def measure(settings: Settings, findings: Findings) -> None:
         slowdown = percentile(latencies[case], 99) / percentile(latencies[case._replace(is_indexing=False)], 99)
         name = f"indexing: p99 of text queries from {'one client' if case.clients == 1 else 'many'}, indexing / idle"
         if case.node.release == settings.candidate:
-            findings.ratios.append(Ratio(name, slowdown, "lower", TAIL_TOLERANCE))
+            findings.ratios.append(Ratio(name, slowdown, "lower", TAIL_TOLERANCE, MAX_SLOWDOWN))
         else:
             findings.comparisons[f"{name}, for the baseline"] = slowdown

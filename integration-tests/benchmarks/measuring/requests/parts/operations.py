@@ -24,7 +24,7 @@ from ..peers.decoders import decode_with_pillow
 from ..report import Findings, print_summaries
 from ..samples import Sample, Summary, alternate, summarize
 from ..settings import MANY_CLIENTS, Settings
-from ..workloads import COLLECTION, SETTLE_SECONDS, create_small_collection, image_queries, text_queries, upserts
+from ..workloads import COLLECTION, SETTLE_SECONDS, create_small_collection, image_queries, upserts
 
 DIMENSION = 768
 # A collection with precomputed embeddings. Below 2,000 of them, no index is built in the background.
@@ -73,6 +73,11 @@ def embedding_query(limit: int) -> Call:
     return Call(Kind.SEARCH_EMBEDDING, embeddings=random_embeddings(1), limit=limit)
 
 
+def object_queries(node: Node, count: int) -> list[Call]:
+    """Returns uncached texts that name an object. The built-in model finds nothing for any other text."""
+    return [Call(Kind.SEARCH_TEXT, text=f"a banana, {next(node.texts)}") for _ in range(count)]
+
+
 def repeat(name: str, requests: int, build_call: Callable[[], Call]) -> Operation:
     return Operation(name, build_call().kind, requests, lambda _, count: [build_call() for _ in range(count)])
 
@@ -83,7 +88,7 @@ def list_operations(large_file: str) -> list[Operation]:
         repeat("upsert a 12-megapixel JPEG", 4, lambda: Call(Kind.UPSERT_FILE, ids=new_ids(1), file=large_file)),
         repeat("upsert an embedding", 48, lambda: embedding_upsert(new_ids(1))),
         repeat(f"upsert {BATCH_SIZE} embeddings", 4, lambda: embedding_upsert(new_ids(BATCH_SIZE))),
-        Operation("search by a text", Kind.SEARCH_TEXT, 48, text_queries),
+        Operation("search by a text", Kind.SEARCH_TEXT, 48, object_queries),
         Operation("search by a small photo", Kind.SEARCH_FILE, 8, image_queries),
         repeat("search by a 12-megapixel JPEG", 4, lambda: Call(Kind.SEARCH_FILE, file=large_file)),
         repeat("search by an embedding", 48, lambda: embedding_query(10)),

@@ -13,6 +13,10 @@ from ..samples import Sample, alternate, summarize
 from ..settings import MANY_CLIENTS, MODEL, Settings
 from ..workloads import COLLECTION, create_small_collection, image_queries, text_queries, upserts
 
+# The bounds for a class of CPUs that has no record.
+MIN_GAIN = 1.4
+MAX_MEMORY_GROWTH = 1.3
+
 
 class Workload(NamedTuple):
     name: str
@@ -63,7 +67,8 @@ def measure(settings: Settings, findings: Findings) -> None:
         result = summaries[workload, several]
         if workload.clients > 1:
             gain = result.per_second / summaries[workload, one].per_second
-            findings.ratios.append(Ratio(f"scaling: throughput of {workload.name}, {scaled}", gain, "higher"))
+            name = f"scaling: throughput of {workload.name}, {scaled}"
+            findings.ratios.append(Ratio(name, gain, "higher", target=MIN_GAIN))
         if baselines and workload.clients > 1:
             gain = result.per_second / summaries[workload, baselines[0]].per_second
             findings.comparisons[f"scaling: throughput of {workload.name}, Omma / baseline"] = gain
@@ -72,7 +77,8 @@ def measure(settings: Settings, findings: Findings) -> None:
             findings.comparisons[f"scaling: one client's latency of {workload.name}, Omma / baseline"] = share
 
     resident_mib = memory[several.name].resident_mib
-    findings.ratios.append(Ratio(f"scaling: memory, {scaled}", resident_mib / memory[one.name].resident_mib, "lower"))
+    growth = resident_mib / memory[one.name].resident_mib
+    findings.ratios.append(Ratio(f"scaling: memory, {scaled}", growth, "lower", target=MAX_MEMORY_GROWTH))
     if baselines:
         baseline_mib = memory[baselines[0].name].resident_mib
         findings.comparisons["scaling: memory, Omma / baseline"] = resident_mib / baseline_mib
