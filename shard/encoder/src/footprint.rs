@@ -100,17 +100,18 @@ impl Footprint {
         } else {
             0
         };
-        let input_size = layout::read_preprocessing(folder)?.output_size().unwrap_or_default();
-        let patch_count = model
-            .patch_count(input_size)
-            .map_err(|error| unusable_model(&name, error))?;
+        // Loading reports what is wrong with a malformed model.
+        let input_size = layout::read_preprocessing(folder)
+            .ok()
+            .and_then(|steps| steps.output_size());
+        let patch_count = input_size.and_then(|size| model.patch_count(size)).unwrap_or(0);
         Ok(Self {
             image_encoder_bytes,
             text_encoder_bytes,
             tokenizer_bytes,
             gpu_test_bytes,
             inference_bytes: (image_weight_count / WEIGHTS_PER_INFERENCE_BYTE)
-                .saturating_mul(patch_count.div_ceil(USUAL_PATCH_COUNT)),
+                .saturating_mul(patch_count.div_ceil(USUAL_PATCH_COUNT).max(1)),
         })
     }
 

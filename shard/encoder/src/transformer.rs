@@ -108,11 +108,12 @@ impl Transformer {
         ]
     }
 
-    /// Returns the number of patches into which the image encoder cuts an input of this width and height.
-    pub(crate) fn patch_count(&self, (width, height): (u32, u32)) -> Result<u64, BoxError> {
-        let [_, _, patch_size, _] = self.tensors.shape(&vision::patch_kernel(self.architecture()))?;
-        let patches = |side: u32| u64::from(side).checked_div(patch_size as u64).unwrap_or(0);
-        Ok(patches(width) * patches(height))
+    /// Returns the number of patches into which the image encoder cuts an input of this width and height, or `None` if
+    /// the weights are malformed.
+    pub(crate) fn patch_count(&self, (width, height): (u32, u32)) -> Option<u64> {
+        let [_, _, patch_size, _] = self.tensors.shape(&vision::patch_kernel(self.architecture())).ok()?;
+        let patches = |side: u32| u64::from(side).checked_div(patch_size as u64);
+        Some(patches(width)? * patches(height)?)
     }
 
     /// Reads the weights of an encoder, and builds its graph. `library` has the integer product for 8-bit blocks. Does

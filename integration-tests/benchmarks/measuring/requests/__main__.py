@@ -53,7 +53,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("photos", type=Path, help=f"a folder with at least {MIN_PHOTOS} small .jpg files, and ideally 500 or more")
     add("--binary", type=Path, default=OMMA, metavar="FILE", help="the `omma` to measure (default: the release build)")
     add("--baseline", type=Path, metavar="FILE", help="the `omma` of an earlier release, to measure beside it")
-    add("--server-flag", action="append", default=[], metavar="FLAG", help="as in --server-flag=--x; not for --baseline")
+    add("--server-flag", action="append", default=[], metavar="FLAG", help="as --server-flag=--x; not for --baseline")
     add("--parts", type=split_names, default=list(PARTS), metavar="NAMES", help="separated by commas (default: all)")
     add("--interfaces", type=split_names, default=list(INTERFACES), metavar="NAMES", help=f"of {','.join(INTERFACES)}")
     add("--large-photos", type=Path, metavar="FOLDER", help="files for `decoding`, besides the generated ones")

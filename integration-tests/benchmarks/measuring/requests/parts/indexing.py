@@ -42,7 +42,8 @@ def upserting(node: Node) -> Iterator[list[float]]:
     def write() -> None:
         while not should_stop.is_set():
             try:
-                time_request(node.api.prepare(COLLECTION, *upserts(node, 1)))
+                (call,) = upserts(node, 1)
+                time_request(call, node.api.prepare(COLLECTION, call))
                 finish_times.append(time.perf_counter())
             finally:
                 has_started.set()
@@ -68,7 +69,7 @@ def run_queries(case: Case, count: int) -> list[float]:
     latencies = []
     for call in calls:
         time.sleep(pauses.uniform(0, MAX_PAUSE_SECONDS))
-        latencies.append(time_request(case.node.api.prepare(COLLECTION, call)))
+        latencies.append(time_request(call, case.node.api.prepare(COLLECTION, call)))
     return latencies
 
 
