@@ -4,7 +4,6 @@ A query decodes a file to the model's input, as the peers do. An upsert also mak
 """
 
 import contextlib
-import statistics
 import uuid
 from collections import defaultdict
 from collections.abc import Sequence
@@ -21,6 +20,8 @@ from ..report import Findings, format_number, log
 from ..samples import alternate
 from ..settings import Settings
 from ..workloads import COLLECTION, create_small_collection
+
+SAMPLES_PER_ROUND = 3
 
 
 def prepare(settings: Settings) -> None:
@@ -45,11 +46,14 @@ def measure_server(node: Node, file: Path) -> dict[str, float | None]:
 
 
 def measure_file(settings: Settings, nodes: Sequence[Node], file: Path) -> dict[str, float]:
-    """Returns the median milliseconds for each column of the table, except those of contenders without the codec."""
+    """Returns the milliseconds for each column of the table, except those of contenders without the codec.
+
+    Every sample does the same work, and other load on the host only adds to it. So the best one varies least.
+    """
     content = file.read_bytes()
     samples: defaultdict[str, list[float]] = defaultdict(list)
     contenders: list[Node | str] = [*nodes, *DECODERS]
-    for contender in alternate(contenders, settings.count(settings.rounds, at_least=settings.rounds)):
+    for contender in alternate(contenders, settings.rounds * settings.count(SAMPLES_PER_ROUND)):
         if isinstance(contender, Node):
             times = measure_server(contender, file)
         else:
@@ -57,7 +61,7 @@ def measure_file(settings: Settings, nodes: Sequence[Node], file: Path) -> dict[
         for column, milliseconds in times.items():
             if milliseconds is not None:
                 samples[column].append(milliseconds)
-    return {column: statistics.median(times) for column, times in samples.items()}
+    return {column: min(times) for column, times in samples.items()}
 
 
 def measure(settings: Settings, findings: Findings) -> None:
@@ -70,7 +74,7 @@ def measure(settings: Settings, findings: Findings) -> None:
         for node in nodes:
             create_small_collection(node)
 
-        print(f"\n## Decoding large files, in milliseconds on one core\n\n{describe_versions()}")
+        print(f"\n## Decoding large files, best times in milliseconds on one core\n\n{describe_versions()}")
         print_header("File", "MB", *columns)
         for file in generated + supplied:
             times = measure_file(settings, nodes, file)

@@ -202,7 +202,9 @@ def measure(settings: Settings, findings: Findings) -> None:
 
     for operation in operations:
         cpu_ms = results[operation.name, "grpc", 1].cpu_ms
-        cost = cpu_ms / statistics.median(yardsticks[operation.name])
+        # Other load on the host only adds time, so the best rounds vary least.
+        best_cpu_ms = min(summarize([sample]).cpu_ms for sample in samples[operation.name, "grpc", 1])
+        cost = best_cpu_ms / min(yardsticks[operation.name])
         name = f"operations: CPU time to {operation.name}"
         findings.ratios.append(Ratio(f"{name}, Omma / Pillow decoding a small photo", cost, "lower", TOLERANCE))
         if settings.baseline:
