@@ -19,7 +19,7 @@ const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
 const EXPORT_INFERENCE_BYTES: u64 = 32 << 20;
 /// One inference of a transformer needs about a byte for this many weights, for each [`USUAL_PATCH_COUNT`] patches.
 const WEIGHTS_PER_INFERENCE_BYTE: u64 = 8;
-/// Encoders have up to this many patches. A detector has up to nine times as many.
+/// The most patches of an input of 224 pixels. A detector has up to nine times as many.
 const USUAL_PATCH_COUNT: u64 = 256;
 const BYTES_PER_INT8: u64 = 1;
 const BYTES_PER_FLOAT: u64 = 4;

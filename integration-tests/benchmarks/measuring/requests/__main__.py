@@ -62,7 +62,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--cores", type=int, default=2, metavar="N", help="the cores of a server (default: %(default)s)")
     add("--rounds", type=int, default=3, metavar="N", help="how often the contenders alternate (default: %(default)s)")
     add("--scale", type=float, default=1.0, metavar="FACTOR", help="multiplies the number of requests in a round")
-    add("--cache", type=Path, default=WORK / "requests", metavar="FOLDER", help="for 25 GB (default: %(default)s)")
+    add("--cache", type=Path, default=WORK / "requests", metavar="FOLDER", help="keeps indexes and models: 25 GB")
     add("--prepare", action="store_true", help="only fill the cache, which needs no idle machine")
     add("--record", action="store_true", help="record the ratios for this class of CPU, instead of failing")
     return parser
