@@ -126,3 +126,21 @@ restore_into_a_new_cluster() {
     expect "the digest of the restored images" "$before" "$(digests)"
     search_with_the_model
 }
+
+run_steps() {
+    step "install" install_chart
+    step "helm test" h test omma
+    step "index images" index_images
+    step "check the web UI and REST API" check_web_ui
+    step "add a model" under_load add_a_model
+    step "kill a shard pod" under_load kill_a_pod
+    step "drain a worker" under_load drain_a_worker
+    step "upgrade: replace all pods" under_load replace_all_pods
+    step "scale from 3 to 4 shard nodes" under_load scale_to 4
+    step "an upgrade to 3 that fails half-way" under_load fail_upgrade
+    step "scale from 4 to 3 shard nodes" under_load scale_to 3
+    step "roll back to 4 shard nodes" under_load roll_back
+    step "two backups on a schedule" back_up_on_a_schedule
+    step "lose all disks, install, restore" restore_into_a_new_cluster
+    step "helm test, again" h test omma
+}
