@@ -1,17 +1,17 @@
 # Omma's container images. The targets are coordinator, shard, shard-cuda and cli. Build them from the repository root, with
-# Docker (BuildKit) or Buildah:
+# Docker (BuildKit), Podman or Buildah:
 #
 #   docker build -f deploy/Dockerfile --target shard -t omma-shard .
 #
 # All images run as user 10001 and support a read-only root file system. A shard node stores its data in /var/lib/omma.
 
-ARG RUST_IMAGE=rust:1.95-slim-bookworm
-ARG BASE_IMAGE=debian:bookworm-slim
+ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
+ARG BASE_IMAGE=docker.io/library/debian:bookworm-slim
 
 FROM ${RUST_IMAGE} AS toolchain
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends g++ python3-pip \
+    && apt-get install -y --no-install-recommends g++ python3-pip rsync \
     && rm -rf /var/lib/apt/lists/*
 
 FROM toolchain AS builder
@@ -20,13 +20,14 @@ ARG OPT_LEVEL=3
 ENV CARGO_PROFILE_RELEASE_OPT_LEVEL=${OPT_LEVEL} CARGO_PROFILE_RELEASE_DEBUG=false CARGO_TERM_COLOR=never
 WORKDIR /src
 COPY . .
-# The cache mounts keep the compiled dependencies between builds. Omma's crates are always recompiled: Cargo compares
-# modification times, so it would reuse stale output if the cache was last filled from a checkout with newer files.
+# The cache mounts let a later build compile only what has changed. Cargo compares modification times, which say nothing
+# about another checkout, so it builds from a copy in which only files with new content get a new time.
 RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry,sharing=locked \
-    --mount=type=cache,id=omma-target,target=/src/target,sharing=locked \
-    cargo clean --release --locked --workspace \
-    && cargo build --release --locked -p omma-cli -p omma-shard-bin -p omma-coordinator-bin \
-    && install -D -t /out target/release/omma target/release/omma-shard target/release/omma-coordinator
+    --mount=type=cache,id=omma-build,target=/build,sharing=locked \
+    rsync --recursive --links --perms --checksum --delete /src/ /build/src/ \
+    && cargo build --manifest-path /build/src/Cargo.toml --target-dir /build/target --release --locked \
+        -p omma-cli -p omma-shard-bin -p omma-coordinator-bin \
+    && install -D -t /out /build/target/release/omma /build/target/release/omma-shard /build/target/release/omma-coordinator
 # This mount must not be locked: Buildah 1.28 does not release all locks of the previous step, and would wait forever.
 RUN --mount=type=cache,id=omma-registry,target=/usr/local/cargo/registry \
     --mount=type=cache,id=omma-tools,target=/src/target/tools \
@@ -106,10 +107,12 @@ COPY --from=onnxruntime /opt/onnxruntime/lib /opt/onnxruntime/lib
 FROM node AS shard-cuda
 LABEL org.opencontainers.image.title="Omma shard node, CUDA"
 COPY --from=cuda /opt/onnxruntime/lib /opt/onnxruntime/lib
-ENV LD_LIBRARY_PATH=/opt/onnxruntime/lib NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
+# GKE mounts the driver in /usr/local/nvidia, and does not tell the loader about it.
+ENV LD_LIBRARY_PATH=/opt/onnxruntime/lib:/usr/local/nvidia/lib64:/usr/local/nvidia/lib
+ENV NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
 # Include the CLI, so that operators can run `omma model test` on the GPU.
 COPY --from=builder /out/omma /usr/local/bin/
-ENV OMMA_ONNXRUNTIME=/opt/onnxruntime/lib/libonnxruntime.so
+ENV OMMA_ONNXRUNTIME=/opt/onnxruntime/lib/libonnxruntime.so OMMA_CACHE=/var/lib/omma/cache
 # On newer GPUs the driver compiles the kernels, which takes minutes. Cache them on the data volume, which is writable.
 ENV CUDA_CACHE_PATH=/var/lib/omma/cuda-cache CUDA_CACHE_MAXSIZE=2147483648
 

@@ -1,12 +1,15 @@
 # Omma on one machine: 1 coordinator, 3 shard nodes, and monitoring. Run from the repository's root:
 #
-#   docker compose -f deploy/compose.yaml up --build --detach
+#   docker compose -f deploy/compose.yaml up --build --wait
 #   docker compose -f deploy/compose.yaml run --rm --user "$(id -u)" -v ~/Pictures:/pictures:ro cli index /pictures
 #   docker compose -f deploy/compose.yaml run --rm --user "$(id -u)" -v ~/Pictures:/pictures:ro cli search /pictures/a.jpg
 #
-# Grafana: http://localhost:3000, Prometheus: http://localhost:9090, traces: http://localhost:16686. Ports are bound to
-# localhost, and the containers communicate without TLS. Use this setup for evaluation only.
+# Web UI and REST: http://localhost:8080, gRPC: localhost:7700, Grafana: http://localhost:3000,
+# Prometheus: http://localhost:9090, traces: http://localhost:16686. Ports are bound to localhost, and the containers
+# communicate without TLS. Use this setup for evaluation only.
 name: omma
+
+x-check-times: &check-times {interval: 5s, timeout: 5s, start_period: 5m}
 
 x-server: &server
   restart: unless-stopped
@@ -16,12 +19,22 @@ x-server: &server
   security_opt: ["no-new-privileges:true"]
   # Allow time to transfer leadership and finish in-flight requests.
   stop_grace_period: 30s
+  healthcheck:
+    <<: *check-times
+    # Asks the admin port whether the server is ready. The images have no HTTP client other than Bash.
+    test:
+      - CMD
+      - bash
+      - -c
+      - >-
+        exec 3<> "/dev/tcp/127.0.0.1/$${OMMA_ADMIN_LISTEN##*:}" && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3
+        && read -r _ status _ <&3 && cat <&3 && [ "$$status" = 200 ]
 
+# The shard nodes name no image, because concurrent builds of one tag can fail.
 x-shard: &shard
   <<: *server
-  image: omma-shard:dev
   build: {context: .., dockerfile: deploy/Dockerfile, target: shard}
-  command: ["--otlp-endpoint=http://collector:4317"]
+  command: ["--otlp-endpoint=http://traces:4317"]
 
 x-shard-environment: &shard-environment
   OMMA_PEERS: shard-0:7701,shard-1:7701,shard-2:7701
@@ -33,12 +46,14 @@ services:
     <<: *server
     image: omma-coordinator:dev
     build: {context: .., dockerfile: deploy/Dockerfile, target: coordinator}
-    command: ["--otlp-endpoint=http://collector:4317"]
+    command: ["--otlp-endpoint=http://traces:4317"]
     environment:
       OMMA_SHARD_NODES: shard-0:7701,shard-1:7701,shard-2:7701
+      OMMA_HTTP: 0.0.0.0:8080
+      OMMA_HTTP_HOST: coordinator
       OMMA_INSECURE_PLAINTEXT: "true"
       OMMA_TRACE_SAMPLE: "1"
-    ports: ["127.0.0.1:7700:7700"]
+    ports: ["127.0.0.1:7700:7700", "127.0.0.1:8080:8080"]
     volumes: ["coordinator:/var/lib/omma"]
 
   shard-0:
@@ -87,6 +102,7 @@ services:
       - ./prometheus:/etc/prometheus/omma:ro
       - prometheus:/prometheus
     ports: ["127.0.0.1:9090:9090"]
+    healthcheck: {<<: *check-times, test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]}
 
   grafana:
     image: grafana/grafana:12.1.1
@@ -99,17 +115,13 @@ services:
       - ./compose/grafana-dashboards.yaml:/etc/grafana/provisioning/dashboards/omma.yaml:ro
       - ./grafana:/var/lib/grafana/dashboards:ro
     ports: ["127.0.0.1:3000:3000"]
-
-  collector:
-    image: otel/opentelemetry-collector-contrib:0.132.0
-    restart: unless-stopped
-    command: ["--config=/etc/otelcol.yaml"]
-    volumes: ["./compose/collector.yaml:/etc/otelcol.yaml:ro"]
+    healthcheck: {<<: *check-times, test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:3000/api/health"]}
 
   traces:
     image: jaegertracing/jaeger:2.9.0
     restart: unless-stopped
     ports: ["127.0.0.1:16686:16686"]
+    healthcheck: {<<: *check-times, test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:16686/"]}
 
 volumes:
   coordinator:
