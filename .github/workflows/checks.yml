@@ -25,7 +25,7 @@ jobs:
         run: .github/prepare-runner disk rust tests
       # A release uses no cache, so that no earlier run can influence it.
       - if: github.ref_type != 'tag'
-        uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           key: ${{ steps.prepare.outputs.cache-key }}
           path: |
@@ -39,7 +39,7 @@ jobs:
       # Cache only the dependencies, because .ci/run always recompiles Omma's crates.
       - run: cargo clean --workspace --target-dir ~/.cache/omma-ci/target
       - if: failure()
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: cluster-logs, path: ~/.cache/omma-ci/target/cluster-logs, retention-days: 7 }
 
   kind:

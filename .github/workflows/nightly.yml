@@ -41,7 +41,7 @@ jobs:
       - id: prepare
         run: .github/prepare-runner disk rust tests
       # Restores the cache that checks.yml saves, which requires the same list of paths.
-      - uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+      - uses: actions/cache/restore@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           key: ${{ steps.prepare.outputs.cache-key }}
           path: |
@@ -71,7 +71,7 @@ jobs:
       - if: failure()
         run: sudo chown -R "$USER" ~/.cache/omma-ci .
       - if: failure()
-        uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: logs-${{ matrix.part }}
           path: |

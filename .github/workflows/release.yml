@@ -46,7 +46,7 @@ jobs:
         run: .github/prepare-runner rust
       # The next two steps mirror client/python/wheel. On Linux, the build runs in a container with an old glibc.
       - run: scripts/sbom --licenses > client/python/LICENSE-THIRD-PARTY
-      - uses: PyO3/maturin-action@86b9d133d34bc1b40018696f782949dac11bd380 # v1.49.4
+      - uses: PyO3/maturin-action@e83996d129638aa358a18fbd1dfb82f0b0fb5d3b # v1.51.0
         env:
           # This target and the manylinux version below match the ONNX Runtime wheels.
           MACOSX_DEPLOYMENT_TARGET: "14.0"
@@ -59,7 +59,7 @@ jobs:
           args: --release --out dist
       # Use a different output folder, because the container may leave target/ owned by root.
       - run: DIST=$PWD/dist scripts/release/programs client/python/dist/*.whl
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: "programs-${{ matrix.runner }}", path: dist/files, if-no-files-found: error, retention-days: 7 }
 
   images:
@@ -74,7 +74,7 @@ jobs:
         with: { persist-credentials: false }
       - run: .github/prepare-runner disk
       - run: scripts/release/images
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: "images-${{ matrix.runner }}", path: target/dist/images, if-no-files-found: error, retention-days: 7 }
 
   clients:
@@ -85,7 +85,7 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
       - run: scripts/release/clients "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: clients, path: target/dist/files, if-no-files-found: error, retention-days: 7 }
 
   assemble:
@@ -95,12 +95,12 @@ jobs:
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { pattern: "programs-*", merge-multiple: true, path: target/dist/files }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: clients, path: target/dist/files }
       - run: scripts/release/assemble "$REGISTRY"
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: files, path: target/dist/files, if-no-files-found: error, retention-days: 7 }
 
   publish-images:
@@ -117,16 +117,16 @@ jobs:
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: files, path: target/dist/files }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { pattern: "images-*", merge-multiple: true, path: target/dist/images }
       - run: docker login "${REGISTRY%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
         env:
           TOKEN: ${{ github.token }}
       - run: scripts/release/push "$REGISTRY"
       - run: scripts/release/sign
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with: { name: signature, path: target/dist/files/SHA256SUMS.sigstore.json, if-no-files-found: error, retention-days: 7 }
 
   # Runs after the images are published, because a published wheel can never be replaced.
@@ -138,10 +138,10 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: files, path: files }
       - run: mkdir dist && mv files/*.whl dist
-      - uses: pypa/gh-action-pypi-publish@ed0c53931b1dc9bd32cbe73a98c7f6766f8a527e # v1.13.0
+      - uses: pypa/gh-action-pypi-publish@7245906fb61fa33a13554f9d5fb856fe61758086 # v1.14.3
         # Lets a rerun upload the remaining wheels after a partial failure.
         with: { skip-existing: true }
 
@@ -159,7 +159,7 @@ jobs:
       - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
         # Trusted publishing needs npm 11.5.1 or later.
         with: { node-version: "24", package-manager-cache: false }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: files, path: target/dist/files }
       - run: scripts/release/publish-npm "$(npm config get registry)"
 
@@ -173,9 +173,9 @@ jobs:
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: files, path: target/dist/files }
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { name: signature, path: target/dist/files }
       - run: gh auth setup-git && scripts/release/publish-go "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
         env:
