@@ -1,4 +1,4 @@
-# Runs every part of .ci/nightly once a day, each on its own runner.
+# Runs every part of .ci/nightly once a day, each on its own runner, and tests the decoder sandbox on macOS.
 name: nightly
 on:
   schedule:
@@ -80,3 +80,20 @@ jobs:
             target/fuzz/findings
           include-hidden-files: true
           retention-days: 7
+
+  # What macOS allows a sandbox depends on the SDK that built the program, and releases are built with an older one.
+  macos:
+    runs-on: xcode-27
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with: { python-version: "3.13" }
+      - run: .github/prepare-runner rust
+      - run: brew install libheif
+      - run: cargo build --locked --workspace --bins && cargo test --locked --workspace --no-run
+      - run: cargo test --locked -p omma-sandbox
+      - run: target/debug/omma demo helm/files/test --builtin-only
+      # These tests decode each image format in the sandbox.
+      - run: "cargo test --locked --workspace --test cluster files::"
