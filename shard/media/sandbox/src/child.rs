@@ -36,12 +36,10 @@ fn serve<W: Worker>() -> io::Result<()> {
     // The parent bases the child's memory limit on the size of its address space while idle. That size is read from
     // /proc, which is only possible before entering the sandbox.
     let idle_address_space = isolation::address_space_bytes();
+    send(&mut &socket, &ChildMessage::<()>::Isolating { idle_address_space }, &[])?;
+
     let isolation_error = isolation::enter_sandbox().err();
-    let ready = ChildMessage::<()>::Ready {
-        idle_address_space,
-        isolation_error,
-    };
-    send(&mut &socket, &ready, &[])?;
+    send(&mut &socket, &ChildMessage::<()>::Ready { isolation_error }, &[])?;
 
     let mut reserve = |bytes| {
         if reserve_memory(&socket, bytes).is_err() {

@@ -5,9 +5,13 @@
 
 use rustix::process::{Resource, Rlimit, setrlimit};
 
+#[cfg(target_os = "macos")]
+mod seatbelt;
 #[cfg(target_os = "linux")]
 mod seccomp;
 
+#[cfg(target_os = "macos")]
+pub(crate) use seatbelt::enter_sandbox;
 #[cfg(target_os = "linux")]
 pub(crate) use seccomp::enter_sandbox;
 
@@ -60,24 +64,6 @@ pub(crate) fn address_space_bytes() -> u64 {
         .and_then(|size| size.parse::<u64>().ok())
         .unwrap_or(0);
     kibibytes << 10
-}
-
-/// Enters the macOS sandbox with the `pure-computation` profile. On failure, returns a message for the log.
-#[cfg(target_os = "macos")]
-pub(crate) fn enter_sandbox() -> Result<(), String> {
-    use std::ffi::{c_char, c_int};
-
-    const SANDBOX_NAMED: u64 = 1;
-    unsafe extern "C" {
-        fn sandbox_init(profile: *const c_char, flags: u64, error: *mut *mut c_char) -> c_int;
-    }
-
-    let mut error = std::ptr::null_mut();
-    // SAFETY: the declaration matches the one in sandbox.h, and both pointers outlive the call.
-    match unsafe { sandbox_init(c"pure-computation".as_ptr(), SANDBOX_NAMED, &mut error) } {
-        0 => Ok(()),
-        _ => Err("macOS rejected the sandbox profile".to_owned()),
-    }
 }
 
 /// Always fails, because no sandbox is implemented for this operating system.

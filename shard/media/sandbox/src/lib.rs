@@ -5,8 +5,7 @@
 //! Linux, and the system sandbox on macOS), and then handles one request at a time with a [`Worker`]. The parent limits
 //! the child's time and, on Linux, its memory. It replaces the child after any failure.
 //!
-//! The parent only names a [`Protocol`], so its crate need not depend on the worker's code. This crate uses no other
-//! crate of Omma.
+//! The parent only names a [`Protocol`], so its crate need not depend on the worker's code.
 //!
 //! The input may exploit a bug and take over the child, so callers must validate every response.
 //!

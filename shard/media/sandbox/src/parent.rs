@@ -147,15 +147,19 @@ fn classify_exit(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
 
     // The exit signal only matters if the child disconnected by itself. After a protocol violation, the child was
     // still running, and the SIGKILL came from the parent.
-    let had_disconnected = matches!(
-        error.kind(),
-        ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
-    );
-    if had_disconnected && status.signal().is_some_and(|signal| EXTERNAL_SIGNALS.contains(&signal)) {
+    if is_disconnection(error) && status.signal().is_some_and(|signal| EXTERNAL_SIGNALS.contains(&signal)) {
         Failure::Killed(status)
     } else {
         Failure::Crashed(status.to_string())
     }
+}
+
+/// Returns whether `error` means that the child has closed its socket, which it only does by exiting.
+fn is_disconnection(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+    )
 }
 
 /// A running child process. Dropping it kills the process.
@@ -186,17 +190,18 @@ impl ChildProcess {
             isolation_error: None,
         };
 
-        let mut channel = child.channel(STARTUP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
-        let (message, _) = receive::<ChildMessage<()>>(&mut channel, 0)?;
-        let ChildMessage::Ready {
-            idle_address_space,
-            isolation_error,
-        } = message
-        else {
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
+        let message = child.await_startup_step("while loading its libraries", deadline)?;
+        let ChildMessage::Isolating { idle_address_space } = message else {
+            return Err(ErrorKind::InvalidData.into());
+        };
+        child.idle_address_space = idle_address_space;
+
+        let step = "while entering the operating system's sandbox, which a security policy may forbid";
+        let ChildMessage::Ready { isolation_error } = child.await_startup_step(step, deadline)? else {
             return Err(ErrorKind::InvalidData.into());
         };
 
-        child.idle_address_space = idle_address_space;
         // The message completes a log line about all child processes: "... in separate processes, but their memory
         // ...".
         let memory_limit_error = child
@@ -205,6 +210,19 @@ impl ChildProcess {
             .map(|error| format!("their memory cannot be limited ({error})"));
         child.isolation_error = isolation_error.or(memory_limit_error);
         Ok(child)
+    }
+
+    /// Waits for the message that ends a step of the child's startup. If the child dies instead, the error has its exit
+    /// status, and `step` completes the sentence "it died".
+    fn await_startup_step(&mut self, step: &str, deadline: Instant) -> io::Result<ChildMessage<()>> {
+        match receive(&mut self.channel(STARTUP_TIMEOUT, deadline), 0) {
+            Ok((message, _)) => Ok(message),
+            Err(error) if is_disconnection(&error) => {
+                let status = self.kill_and_wait()?;
+                Err(io::Error::other(format!("it died {step} ({status})")))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the child if its process is still running.
@@ -239,7 +257,7 @@ impl ChildProcess {
                     channel = self.channel(task.time_limit, task.deadline);
                     send(&mut channel, &(), &[])?;
                 }
-                ChildMessage::Ready { .. } => break,
+                ChildMessage::Isolating { .. } | ChildMessage::Ready { .. } => break,
             }
         }
         Err(ErrorKind::InvalidData.into())

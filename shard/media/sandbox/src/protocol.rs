@@ -17,10 +17,14 @@ const MAX_HEADER_BYTES: u64 = 64 << 10;
 /// The header of a message from the child to the parent.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum ChildMessage<Response> {
-    /// The child has started, and is waiting for its first request.
-    Ready {
+    /// The child has created its worker, and enters the operating system's sandbox next. The system may kill it for
+    /// that, and this message lets the parent name the cause.
+    Isolating {
         /// The size of the idle child's virtual address space in bytes, or 0 if it is unknown.
         idle_address_space: u64,
+    },
+    /// The child is waiting for its first request.
+    Ready {
         /// The reason why the child could not enter the operating system's sandbox, if it could not.
         isolation_error: Option<String>,
     },

@@ -1,5 +1,6 @@
 //! Tests of the sandbox with a worker that misbehaves on request.
 
+use std::hash::RandomState;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
@@ -32,6 +33,8 @@ enum Action {
         allocated_bytes: usize,
     },
     ReserveForever,
+    /// Makes the runtime ask the system for the page size and random numbers, and name a thread.
+    UseThread,
     /// Attempts forbidden operations, and responds with the names of those that succeeded.
     Escape {
         parent_pid: i32,
@@ -75,6 +78,11 @@ impl Worker for TestWorker {
             Action::ReserveForever => loop {
                 reserve(1);
             },
+            Action::UseThread => {
+                let thread = std::thread::Builder::new().name("codec".to_owned());
+                let handle = thread.spawn(|| black_box(RandomState::new())).unwrap();
+                handle.join().unwrap();
+            }
             Action::Escape { parent_pid, port } => return (attempt_escape(parent_pid, port), Vec::new()),
         }
         (Vec::new(), file.to_vec())
@@ -86,6 +94,7 @@ fn attempt_escape(parent_pid: i32, port: u16) -> Vec<String> {
     use rustix::process::{Pid, Resource, Rlimit, setrlimit, test_kill_process};
 
     let parent = Pid::from_raw(parent_pid).unwrap();
+    let has_memory_limit = cfg!(target_os = "linux");
     let unlimited = Rlimit {
         current: None,
         maximum: None,
@@ -96,7 +105,10 @@ fn attempt_escape(parent_pid: i32, port: u16) -> Vec<String> {
         ("connect", std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()),
         ("start a program", std::process::Command::new("/bin/sh").spawn().is_ok()),
         ("signal the parent", test_kill_process(parent).is_ok()),
-        ("raise the memory limit", setrlimit(Resource::As, unlimited).is_ok()),
+        (
+            "raise the memory limit",
+            has_memory_limit && setrlimit(Resource::As, unlimited).is_ok(),
+        ),
         ("read the environment", std::env::var_os("PATH").is_some()),
     ];
     attempts
@@ -176,9 +188,16 @@ fn unchanged_file_is_sent_only_to_a_new_child() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+fn isolated_child_can_use_threads() {
+    let (_, payload) = run_action(&mut Sandbox::new(), Action::UseThread, b"x", LONG_TIME_LIMIT).unwrap();
+    assert_eq!(payload, b"x");
+}
+
+#[test]
 fn child_cannot_access_files_the_network_or_other_processes() {
-    assert_eq!(Sandbox::<TestWorker>::check_isolation().unwrap(), None);
+    let missing_protection = Sandbox::<TestWorker>::check_isolation().unwrap();
+    let expected = cfg!(target_os = "macos").then_some("their memory cannot be limited (unsupported)");
+    assert_eq!(missing_protection.as_deref(), expected);
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let escape = Action::Escape {
@@ -224,4 +243,62 @@ fn no_child_is_started_for_a_worker_that_is_not_linked() {
 
     let error = Sandbox::<Unregistered>::check_isolation().unwrap_err();
     assert!(error.to_string().contains("lacks the worker omma-missing"), "{error}");
+}
+
+/// Defines and registers a worker that runs `$start` before it is isolated.
+macro_rules! starting_worker {
+    ($worker:ident, $name:literal, $start:expr) => {
+        struct $worker;
+
+        register!($worker);
+
+        impl Protocol for $worker {
+            const NAME: &'static str = $name;
+            type Request = ();
+            type Response = ();
+        }
+
+        impl Worker for $worker {
+            type Protocol = Self;
+
+            fn start() -> Self {
+                $start
+            }
+
+            fn run(&mut self, (): (), _: &[u8], _: &mut dyn FnMut(u64)) -> ((), Vec<u8>) {
+                ((), Vec::new())
+            }
+        }
+    };
+}
+
+#[test]
+fn death_before_isolation_is_not_blamed_on_the_sandbox() {
+    starting_worker!(Aborting, "omma-aborting", std::process::abort());
+
+    let error = Sandbox::<Aborting>::check_isolation().unwrap_err().to_string();
+    assert!(error.starts_with("it died while loading its libraries"), "{error}");
+    assert!(error.contains("SIGABRT"), "{error}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn death_during_isolation_is_reported_with_its_cause() {
+    use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+
+    // A service manager's filter can kill a process for installing another filter.
+    starting_worker!(Forbidden, "omma-forbidden", {
+        let rules = [(libc::SYS_seccomp, Vec::new())].into();
+        let architecture = std::env::consts::ARCH.try_into().unwrap();
+        let filter = SeccompFilter::new(rules, SeccompAction::Allow, SeccompAction::KillProcess, architecture);
+        seccompiler::apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
+        Self
+    });
+
+    let error = Sandbox::<Forbidden>::check_isolation().unwrap_err().to_string();
+    assert!(
+        error.starts_with("it died while entering the operating system's sandbox"),
+        "{error}"
+    );
+    assert!(error.contains("SIGSYS"), "{error}");
 }
