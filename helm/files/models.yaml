@@ -1,5 +1,5 @@
-# The recommended models from common/src/models.rs. `int8` and `float` are the MiB of memory that a shard node with up
-# to eight cores reserves at most at that precision (`Footprint` in shard/encoder). `megabytes` is the size of the files.
+# The recommended models from common/src/models.rs. `int8` and `float` are the MiB of memory that a shard node with
+# eight encoder workers reserves at that precision (`Footprint` in shard/encoder). `megabytes` is the size of the files.
 siglip2: {int8: 740, float: 2027, megabytes: 1535}
 siglip2-160: {int8: 740, float: 2027, megabytes: 1535}
 clip-b32: {int8: 390, float: 1362, megabytes: 607}

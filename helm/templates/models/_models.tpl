@@ -66,7 +66,10 @@ A pod whose default model differs from the running pods' would never become read
 {{- $precision := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
 {{- $needed := 0 -}}
 {{- range .models -}}
-{{- $needed = add $needed (dig . (dig (base .) $precision 0 $.known) $.root.Values.models.memoryMib) -}}
+{{- $mib := dig (base .) $precision 0 $.known -}}
+{{- /* As the default, the built-in model is part of the process's overhead. Otherwise, a node reserves this much. */ -}}
+{{- if and (hasPrefix "efficientnet-lite0" .) (ne . (include "omma.defaultModelName" $.root)) -}}{{- $mib = 285 -}}{{- end -}}
+{{- $needed = add $needed (dig . $mib $.root.Values.models.memoryMib) -}}
 {{- end -}}
 {{- $override := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
 {{- $limit := $override | default (include "omma.shardMemoryMib" .root) | int64 -}}
