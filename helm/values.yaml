@@ -135,7 +135,7 @@ shard:
   # Number of pods. See scaleDown before reducing it.
   replicas: 3  # @schema {minimum: 1}
   # What happens when replicas is reduced. drain: a hook moves all data off the removed pods before the upgrade. reject:
-  # the upgrade fails and prints the command to run. unsafe: the pods are removed without moving their data.
+  # an upgrade or rollback fails and prints the command to run. unsafe: the pods are removed without moving their data.
   scaleDown: drain  # @schema {enum: [drain, reject, unsafe]}
   # Timeout for draining, in seconds. `helm upgrade --timeout` must be at least as long.
   drainTimeoutSeconds: 3600  # @schema {minimum: 60}
@@ -256,7 +256,7 @@ models:
   hub: ""  # @schema {pattern: "^(https://.+)?$"}
   # Volume that pods mount as /models, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
   volume: {}
-  # Memory use in MiB, by model name. Not needed for the recommended models on machines with up to 8 cores.
+  # Memory use in MiB, by model name. Not needed for the recommended models with up to 8 cores or 4 GiB per pod.
   memoryMib: {}  # @schema {additionalProperties: {type: integer, minimum: 0}}
 
 # Scheduled backups of all collections, to a bucket or a volume.
@@ -278,7 +278,7 @@ backup:
   # Hours without a successful backup before the OmmaBackupTooOld alert fires. Also the timeout of a backup Job.
   maxAgeHours: 26  # @schema {minimum: 1}
 
-# Pods that run the CLI: hooks, tests, backups and the toolbox.
+# Pods with the CLI image: hooks, tests, backups, the toolbox, and the pod that replaces shard pods.
 cli:
   # Runs the toolbox: a pod with the admin key and access to the backups, for `kubectl exec`.
   toolbox: false

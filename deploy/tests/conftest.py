@@ -77,7 +77,7 @@ def container_env(obj: dict, containers: str = "containers") -> dict:
 def egress_ports(objects: list[dict], policy: str) -> set[int]:
     """Returns the ports, other than DNS, on which a NetworkPolicy allows egress to any destination."""
     rules = find_object(objects, "NetworkPolicy", policy)["spec"]["egress"]
-    return {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]} - {53}
+    return {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]} - {53, 5353}
 
 
 def is_hook(obj: dict) -> bool:

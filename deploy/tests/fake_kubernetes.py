@@ -16,6 +16,7 @@ import wire
 KINDS = {
     "v1": {
         "configmaps": "ConfigMap",
+        "persistentvolumeclaims": "PersistentVolumeClaim",
         "pods": "Pod",
         "secrets": "Secret",
         "serviceaccounts": "ServiceAccount",
@@ -207,6 +208,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         path, _ = self.parse_url()
         obj = self.read_object()
+        if obj.get("kind") == "Eviction":
+            return self.respond(201, self.state.objects.pop(path.removesuffix("/eviction")))
         path = f"{path}/{obj['metadata']['name']}"
         if path in self.state.objects:
             return self.fail(409, "AlreadyExists")

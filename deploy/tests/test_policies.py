@@ -37,14 +37,23 @@ def test_pods_run_unprivileged(objects):
                 assert volume["emptyDir"]["sizeLimit"], name
 
 
-def test_only_the_hook_that_creates_secrets_may_use_the_kubernetes_api(objects):
+def test_pods_have_only_the_permissions_that_they_need(objects):
+    expected = {
+        "credentials": {"create secrets", "get secrets"},
+        "rollout": {"get statefulsets", "get pods", "delete pods", "create pods/eviction"},
+        "ready": {"get statefulsets", "patch statefulsets", "get pods"},
+    }
     with_token = {name for name, pod in pods(objects) if pod["spec"]["automountServiceAccountToken"]}
-    assert all(name.endswith("-credentials") for name in with_token)
-    for role in (obj for obj in objects if obj["kind"] in ("Role", "ClusterRole")):
-        assert role["kind"] == "Role" and is_hook(role)
+    roles = [obj for obj in objects if obj["kind"] in ("Role", "ClusterRole")]
+    assert with_token == {role["metadata"]["name"] for role in roles}
+    for role in roles:
+        component = role["metadata"]["labels"]["app.kubernetes.io/component"]
+        granted = {f"{verb} {kind}" for rule in role["rules"] for verb in rule["verbs"] for kind in rule["resources"]}
+        assert role["kind"] == "Role" and granted == expected[component]
+        assert is_hook(role) == (component != "rollout"), "no lasting permission gives access to secrets"
         for rule in role["rules"]:
-            assert rule["resources"] == ["secrets"] and set(rule["verbs"]) <= {"create", "get"}
-            assert rule["verbs"] == ["create"] or rule["resourceNames"], "it may only read its own secrets"
+            # Kubernetes cannot restrict a creation by name.
+            assert rule.get("resourceNames") or (rule["verbs"], rule["resources"]) == (["create"], ["secrets"])
 
 
 def test_images_have_a_version(objects):
@@ -135,7 +144,8 @@ def is_active(policy: dict, pod_owner: dict) -> bool:
 
 def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
     policies = [obj for obj in objects if obj["kind"] == "NetworkPolicy"]
-    required_ports = dict.fromkeys(["coordinator", "shard", "encoder"], 7701) | {"credentials": 6443}
+    required_ports = dict.fromkeys(["coordinator", "shard", "encoder"], 7701)
+    required_ports |= dict.fromkeys(["credentials", "rollout", "ready"], 6443)
     required_ports |= dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
     for owner in (obj for obj in objects if pod_template(obj) and policies):
         labels = pod_template(owner)["metadata"]["labels"]
@@ -145,7 +155,9 @@ def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
         rules = [rule for p in pod_policies for rule in p["spec"]["egress"]]
         allowed_ports = {(port["protocol"], port["port"]) for rule in rules for port in rule["ports"]}
         component = labels["app.kubernetes.io/component"]
-        assert allowed_ports >= {("UDP", 53), ("TCP", 53), ("TCP", required_ports[component])}, owner["metadata"]["name"]
+        # OpenShift's DNS pods listen on port 5353.
+        dns = {(protocol, port) for protocol in ("UDP", "TCP") for port in (53, 5353)}
+        assert allowed_ports >= dns | {("TCP", required_ports[component])}, owner["metadata"]["name"]
         # The other side must allow it, too, if it belongs to the chart.
         for peer_policy in (p for p in policies if required_ports[component] in (7700, 7701) and p["spec"].get("ingress")):
             for rule in peer_policy["spec"]["ingress"]:

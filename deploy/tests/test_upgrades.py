@@ -18,7 +18,9 @@ import json, os, pathlib, sys
 nodes, interrupt_drains = pathlib.Path(os.environ["NODES"]), os.environ.get("INTERRUPT_DRAINS")
 states = json.loads(nodes.read_text())
 address = lambda n: f"omma-shard-{n}.omma-shard-peers.search.svc:7701"
-if "status" in sys.argv:
+if os.environ.get("DOWN"):
+    sys.exit(3)
+elif "status" in sys.argv:
     print(json.dumps({"nodes": [{"address": address(n), "state": state} for n, state in states.items()]}))
 else:
     [ordinal] = [n for n in states if address(n) == sys.argv[3]]
@@ -40,6 +42,7 @@ class Cluster:
         (folder / "omma").write_text(FAKE_OMMA)
         (folder / "omma").chmod(0o755)
         self.interrupt_drains = False
+        self.is_down = False
         self.failing_updates = 0
         self.jobs_run: list[str] = []
         api.on_change = self.on_change
@@ -53,13 +56,18 @@ class Cluster:
             joined = {n: states.get(n, "active") for n in range(obj["spec"]["replicas"])}
             self.nodes.write_text(json.dumps(states | joined))
         elif obj["kind"] == "Job":
-            succeeded = self.run(obj)
-            self.jobs_run.append(obj["metadata"]["name"].removeprefix("omma-"))
+            name = obj["metadata"]["name"].removeprefix("omma-")
+            # All pods are ready here. test_rollouts.py runs the Job that waits for them.
+            succeeded = name == "ready" or self.run(obj)
+            if name != "ready":
+                self.jobs_run.append(name)
             obj["status"] = {"conditions": [{"type": "Complete" if succeeded else "Failed", "status": "True"}]}
 
     def run(self, job: dict) -> bool:
         [container] = pod_template(job)["spec"]["containers"]
-        environment = {e["name"]: e["value"] for e in container["env"]}
+        environment = {e["name"]: e.get("value") for e in container["env"]}
+        if "PEERS" in environment:
+            environment["PEERS"] = self.api.get("ConfigMap", "omma-shard-peers")["data"]["peers"]
         drain_state = self.api.get("ConfigMap", "omma-drained")
         if "STATE_FILE" in environment:
             environment["STATE_FILE"] = str(self.folder / "drain-state")
@@ -69,6 +77,7 @@ class Cluster:
         script = self.api.get("ConfigMap", job["metadata"]["name"])["data"]["scale.sh"]
         environment |= {"PATH": f"{self.folder}:{os.environ['PATH']}", "WORK": str(self.folder), "NODES": str(self.nodes)}
         environment |= {"INTERRUPT_DRAINS": "yes"} if self.interrupt_drains else {}
+        environment |= {"DOWN": "yes"} if self.is_down else {}
         return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, timeout=60).returncode == 0
 
     def states(self) -> dict[int, str]:
@@ -158,6 +167,23 @@ def test_manually_drained_nodes_stay_drained(cluster):
     cluster.drain_manually(4)
     cluster.scale_to(5)
     assert cluster.drained() == [1, 4]
+
+
+def test_reject_also_stops_a_rollback_to_fewer_nodes(cluster):
+    for shards in (3, 4):
+        cluster.scale_to(shards, "--set", "shard.scaleDown=reject")
+    cluster.helm("rollback", "omma", "1", fails=True)
+    assert cluster.jobs_run == ["reject"] and cluster.drained() == []
+    cluster.drain_manually(3)
+    cluster.helm("rollback", "omma", "1")
+
+
+def test_a_cluster_that_is_down_can_roll_back_unless_that_removes_pods(cluster):
+    for shards in (3, 4, 4):
+        cluster.scale_to(shards)
+    cluster.is_down = True
+    cluster.helm("rollback", "omma", "2")
+    cluster.helm("rollback", "omma", "1", fails=True)
 
 
 def test_larger_disks_need_a_new_statefulset(cluster):

@@ -154,7 +154,14 @@
 {{- $desired := .Values.shard.persistence.size -}}
 {{- $name := include "omma.shard" . -}}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- range dig "spec" "volumeClaimTemplates" list $statefulSet -}}
+{{- $hasVolumes := true -}}
+{{- if include "omma.resetsShards" . -}}
+{{- $hasVolumes = false -}}
+{{- range include "omma.shardPodNames" (dict "root" . "replicas" $statefulSet.spec.replicas "prefix" "data-") | fromJsonArray -}}
+{{- if dig "spec" "volumeName" "" (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace .) -}}{{- $hasVolumes = true -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- range ternary (dig "spec" "volumeClaimTemplates" list $statefulSet) list $hasVolumes -}}
 {{- $current := .spec.resources.requests.storage -}}
 {{- $mib := include "omma.mebibytes" $current | int64 -}}
 {{- if lt (include "omma.mebibytes" $desired | int64) $mib -}}
@@ -167,12 +174,13 @@
 {{- end -}}
 
 {{/*
-The StatefulSet's current replica count: 0 if it does not exist, or -1 without cluster access (helm template). Only a
-list lookup can distinguish the last two cases.
+The StatefulSet's current replica count: 0 if it does not exist or is about to be reset, or -1 without cluster access
+(helm template). Only a list lookup can tell a missing StatefulSet from missing access.
 */}}
 {{- define "omma.currentShardReplicas" -}}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
-{{- if $statefulSet -}}{{ $statefulSet.spec.replicas }}
+{{- if include "omma.resetsShards" . -}}0
+{{- else if $statefulSet -}}{{ $statefulSet.spec.replicas }}
 {{- else if .Release.IsInstall -}}0
 {{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" -}}0
 {{- else -}}-1

@@ -10,9 +10,14 @@
 {{- end -}}
 {{- end -}}
 
+{{/* Policies apply to the port of the DNS pods, not that of their Service. On OpenShift, it is 5353. */}}
+{{- define "omma.egressToDns" -}}
+- ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}, {protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}]
+{{- end -}}
+
 {{/* Egress to DNS and to the pods of a component: (dict "root" . "component" "shard" "ports" (list 7701)). */}}
 {{- define "omma.egressTo" -}}
-- ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
+{{ include "omma.egressToDns" . }}
 - ports:
     {{- range .ports }}
     - {protocol: TCP, port: {{ . }}}

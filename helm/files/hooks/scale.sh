@@ -2,9 +2,10 @@
 # Drains or undrains shard pods, from the highest ordinal down. Skips pods that are already in the desired state.
 #
 # Environment:
-#   ACTION      drain or undrain
+#   ACTION      drain, undrain, or reject, which fails if a pod would have to be drained
 #   PODS        the prefix of the pod names
-#   FROM        for drain: the first ordinal
+#   FROM        for drain and reject: the first ordinal
+#   PEERS       optional: the addresses of the current pods, separated by commas
 #   STATE_FILE  for undrain: a file with the first ordinal that the hooks have drained
 #   BELOW       the end of the range of ordinals (exclusive)
 #
@@ -20,16 +21,26 @@ if [ "$ACTION" = undrain ]; then
     [ "$FROM" -lt "$BELOW" ] || { echo "undrain: hooks have drained none of these pods"; exit 0; }
 fi
 # Exit code 4 means that the cluster is degraded. It can still move replicas, for example off a node that is down.
-omma --json status > "$work/status" || [ $? = 4 ]
+omma --json status > "$work/status" || [ $? = 4 ] || {
+    # A rollback that removes no pods must also work for a cluster that is down.
+    [ -n "${PEERS:-}" ] || exit 1
+    [ "$(jq --null-input 'env.PEERS | split(",") | length')" -le "$FROM" ] || exit 1
+    echo "$ACTION: no pods will be removed"
+    exit 0
+}
 jq -r --arg pods "$PODS" --argjson from "$FROM" --argjson below "$BELOW" --arg action "$ACTION" '
     [.nodes[] | select(.state != "replaced")
         | .ordinal = (.address | capture("^" + $pods + "-(?<n>[0-9]+)[.]").n | tonumber)]
     | if length == 0 then error("no shard node has the address of a pod of " + $pods) else .[] end
-    | select(if $action == "drain" then .state != "drained" else .state == "drained" or .state == "draining" end)
+    | select(if $action == "undrain" then .state == "drained" or .state == "draining" else .state != "drained" end)
     | select(.ordinal >= $from and .ordinal < $below)
     | "\(.ordinal) \(.address)"' "$work/status" > "$work/unsorted"
 sort -rn "$work/unsorted" > "$work/nodes"
 while read -r ordinal address; do
+    if [ "$ACTION" = reject ]; then
+        echo "$PODS-$ordinal holds data and would be removed. First run: omma cluster drain $address" >&2
+        exit 1
+    fi
     echo "$ACTION $PODS-$ordinal ($address)"
     # Redirect stdin, so that omma does not consume the rest of the list.
     omma cluster "$ACTION" "$address" < /dev/null

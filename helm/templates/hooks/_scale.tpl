@@ -1,5 +1,6 @@
 {{/* A job that drains or undrains shard pods: (dict "root" . "name" "drain" "on" HOOK "from" ORDINAL "below" ORDINAL).
-     When it undrains, the first ordinal comes from the ConfigMap below. */}}
+     When it undrains, the first ordinal comes from the ConfigMap below. With "mayRemoveNothing", it accepts a cluster
+     that is down if it has no surplus pods. */}}
 {{- define "omma.scaleJob" -}}
 {{- $name := printf "%s-%s" (include "omma.fullname" .root) .name -}}
 {{- $context := dict "root" .root "component" "cli" "values" .root.Values.cli -}}
@@ -41,7 +42,11 @@ spec:
             {{- include "omma.cliEnv" .root | nindent 12 }}
             - {name: ACTION, value: {{ .name }}}
             - {name: PODS, value: {{ include "omma.shard" .root | quote }}}
-            {{- if eq .name "drain" }}
+            {{- if .mayRemoveNothing }}
+            - name: PEERS
+              valueFrom: {configMapKeyRef: {name: {{ include "omma.peers" .root }}, key: peers, optional: true}}
+            {{- end }}
+            {{- if ne .name "undrain" }}
             - {name: FROM, value: {{ .from | quote }}}
             {{- else }}
             - {name: STATE_FILE, value: /drained/from}

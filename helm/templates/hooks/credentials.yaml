@@ -4,73 +4,17 @@
 {{- $context := dict "root" . "component" "credentials" "values" .Values.cli }}
 {{- $tls := and .Values.tls.enabled (eq .Values.tls.source "generated") }}
 {{- $keys := and .Values.auth.enabled (not .Values.auth.existingSecret) }}
+{{- $secrets := list }}
+{{- range list "tls-ca" "tls-public" "tls-coordinator" "tls-shard" "tls-encoder" "api-keys" }}
+{{- $secrets = append $secrets (printf "%s-%s" $fullname .) }}
+{{- end }}
+{{- $rules := print
+    (include "omma.rule" (dict "resource" "secrets" "verbs" "create"))
+    (include "omma.rule" (dict "resource" "secrets" "names" $secrets "verbs" "get")) }}
 # Creates missing secrets before an install or upgrade. They are not part of the release, so upgrades and uninstalls
 # keep them.
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "omma.labels" $context | nindent 4 }}
-  annotations:
-    {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
-automountServiceAccountToken: false
+{{ include "omma.apiAccess" (dict "root" . "component" "credentials" "on" "pre-install,pre-upgrade" "rules" $rules) }}
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "omma.labels" $context | nindent 4 }}
-  annotations:
-    {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
-rules:
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [create]
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [get]
-    resourceNames:
-      {{- range list "tls-ca" "tls-public" "tls-coordinator" "tls-shard" "tls-encoder" "api-keys" }}
-      - {{ $fullname }}-{{ . }}
-      {{- end }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "omma.labels" $context | nindent 4 }}
-  annotations:
-    {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
-subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
----
-{{- if .Values.networkPolicy.enabled }}
-# For namespaces that deny all traffic by default. 443 and 6443 are the usual ports of the Kubernetes API.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "omma.labels" $context | nindent 4 }}
-  annotations:
-    {{- include "omma.hook" (dict "on" "pre-install,pre-upgrade" "weight" -20) | nindent 4 }}
-spec:
-  podSelector:
-    matchLabels:
-      {{- include "omma.selector" $context | nindent 6 }}
-  policyTypes: [Ingress, Egress]
-  egress:
-    - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
-    - ports: [{protocol: TCP, port: 443}, {protocol: TCP, port: 6443}]
-    {{- with .Values.networkPolicy.extraEgress }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
----
-{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

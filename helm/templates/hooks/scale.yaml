@@ -10,7 +10,11 @@ now, and may come from a revision with more pods.
 {{- $scalesDown := and (not .Release.IsInstall) (or (eq $current -1) (gt $current $desired) (lt $inUse $current)) }}
 ---
 # Moves all data off the pods that will be removed. If this fails, the upgrade or rollback does not happen.
-{{ include "omma.scaleJob" (dict "root" . "name" "drain" "on" (ternary "pre-upgrade,pre-rollback" "pre-rollback" $scalesDown) "from" $desired "below" 1000000) }}
+{{ include "omma.scaleJob" (dict "root" . "name" "drain" "on" (ternary "pre-upgrade,pre-rollback" "pre-rollback" $scalesDown) "from" $desired "below" 1000000 "mayRemoveNothing" (not $scalesDown)) }}
+{{- else if eq .Values.shard.scaleDown "reject" }}
+---
+# An upgrade is rejected when the chart is rendered, but a rollback renders nothing.
+{{ include "omma.scaleJob" (dict "root" . "name" "reject" "on" "pre-rollback" "from" $desired "below" 1000000 "mayRemoveNothing" true) }}
 {{- end }}
 {{- /*
 Undrain after an upgrade that adds pods back, or if the current count is unknown, and after every rollback to this

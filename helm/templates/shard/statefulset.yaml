@@ -16,7 +16,7 @@ spec:
   serviceName: {{ include "omma.peers" . }}
   # A new cluster only forms once all nodes are running, so pods must start in parallel.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {{ include "omma.updateStrategy" . }}
   minReadySeconds: {{ $values.minReadySeconds }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: {{ $values.persistence.whenDeleted }}
