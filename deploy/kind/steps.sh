@@ -1,8 +1,16 @@
 # shellcheck shell=bash disable=SC2154
 # The steps of `try`, which sources this file.
 
-install_chart() {
-    h install omma helm --values deploy/kind/values.yaml "${values[@]}" --wait --timeout 15m "$@"
+# The commit of the oldest release from which the chart can be upgraded.
+readonly OLD_RELEASE=1d0925bc2904ba71af2991b425f31d153820c5cf
+
+# run_helm COMMAND CHART [FLAG…]
+run_helm() {
+    h "$1" omma "$2" --values deploy/kind/values.yaml "${values[@]}" --wait --timeout 15m "${@:3}"
+}
+
+uninstall() {
+    h uninstall omma --cascade foreground --wait --timeout 5m
 }
 
 upgrade() {
@@ -77,6 +85,23 @@ replace_all_pods() {
     wait_for_shards 3
 }
 
+shard_0_is_down() { k wait --for=condition=Ready=false pod/omma-shard-0 --timeout=10s; }
+
+# Kubernetes' own rolling update would begin with omma-shard-2, and leave one pod of three.
+upgrade_with_a_pod_down() {
+    local pods
+    k set image pod/omma-shard-0 shard=omma-nowhere
+    eventually shard_0_is_down
+    upgrade --set shard.podAnnotations.tried=degraded
+    pods=$(k get pods omma-shard-0 omma-shard-1 omma-shard-2 -o json)
+    expect "the number of replaced pods" 3 \
+        "$(jq '[.items[] | select(.metadata.annotations.tried == "degraded")] | length' <<< "$pods")"
+    jq -e '.items | (.[0].status.conditions[] | select(.type == "Ready").lastTransitionTime) as $back
+        | all(.[1:][]; .metadata.creationTimestamp >= $back)' <<< "$pods" > /dev/null ||
+        die "a pod was replaced while omma-shard-0 was down"
+    wait_for_shards 3
+}
+
 scale_to() {
     upgrade --set "shard.replicas=$1"
     wait_for_shards "$1"
@@ -111,24 +136,53 @@ back_up_on_a_schedule() {
 # Prints the content digest of each collection.
 digests() {
     for collection in try try-writes; do
-        toolbox omma --json backup -c "$collection" --to "/tmp/$collection" | jq -er .digest || return
+        toolbox omma --json backup -c "$collection" --to "/tmp/$collection-$SECONDS" | jq -er .digest || return
     done
 }
 
-# The new cluster has the model as its default, so that its pods download it themselves.
-restore_into_a_new_cluster() {
-    local before
-    before=$(digests)
-    h uninstall omma --cascade foreground --wait --timeout 5m
+lose_all_disks() {
+    backed_up=$(digests)
+    uninstall
     k delete pvc --selector app.kubernetes.io/component=shard
-    install_chart --set "models.default=$MODEL"
+}
+
+# The new cluster has the model as its default, so that its pods download it themselves.
+repair_a_failed_install() {
+    local command=(run_helm upgrade helm --install --set "models.default=$MODEL")
+    if "${command[@]}" --set image.shard=omma-nowhere --timeout 1m; then
+        die "an install without its image succeeded"
+    fi
+    # The test is void if the install has failed before it created the broken pods.
+    k get pods omma-shard-0 omma-shard-1 omma-shard-2
+    "${command[@]}"
+    wait_for_shards 3
+}
+
+restore() {
     toolbox omma restore --from /backups
-    expect "the digest of the restored images" "$before" "$(digests)"
+    expect "the digest of the restored images" "$backed_up" "$(digests)"
+    search_with_the_model
+}
+
+# The old chart runs the current images, on the disks of the previous step.
+upgrade_from_the_old_chart() {
+    local folder before
+    folder=$(mktemp -d)
+    git archive "$OLD_RELEASE" helm deploy/grafana deploy/prometheus | tar -C "$folder" -x ||
+        die "the clone lacks the old chart: run \`git fetch --unshallow\`"
+    uninstall
+    run_helm install "$folder/helm" --set "models.default=$MODEL"
+    rm -r "$folder"
+    tar -C helm/files -c test | k exec -i deployment/omma-toolbox -- tar -C /tmp -x
+    toolbox omma index /tmp/test --collection try-writes
+    before=$(digests)
+    replace_all_pods
+    expect "the digest after the upgrade" "$before" "$(digests)"
     search_with_the_model
 }
 
 run_steps() {
-    step "install" install_chart
+    step "install" run_helm install helm
     step "helm test" h test omma
     step "index images" index_images
     step "check the web UI and REST API" check_web_ui
@@ -136,11 +190,15 @@ run_steps() {
     step "kill a shard pod" under_load kill_a_pod
     step "drain a worker" under_load drain_a_worker
     step "upgrade: replace all pods" under_load replace_all_pods
+    step "upgrade while a pod is down" under_load upgrade_with_a_pod_down
     step "scale from 3 to 4 shard nodes" under_load scale_to 4
     step "an upgrade to 3 that fails half-way" under_load fail_upgrade
     step "scale from 4 to 3 shard nodes" under_load scale_to 3
     step "roll back to 4 shard nodes" under_load roll_back
     step "two backups on a schedule" back_up_on_a_schedule
-    step "lose all disks, install, restore" restore_into_a_new_cluster
+    step "lose all disks" lose_all_disks
+    step "repair a failed install" repair_a_failed_install
+    step "restore" restore
+    step "upgrade from the chart of 0.1.0" upgrade_from_the_old_chart
     step "helm test, again" h test omma
 }
