@@ -64,10 +64,11 @@ async fn random_bytes_never_make_the_coordinator_panic() {
     let rpcs = rpcs();
     assert!(rpcs.len() >= 15, "{rpcs:?}");
     let mut codes = std::collections::BTreeMap::<i32, usize>::new();
-    for (path, is_streaming) in &rpcs {
+    let mut unavailable = Vec::new();
+    for (rpc, is_streaming) in &rpcs {
         for _ in 0..MESSAGES_PER_RPC {
             grpc.ready().await.unwrap();
-            let path = tonic::codegen::http::uri::PathAndQuery::try_from(path.as_str()).unwrap();
+            let path = tonic::codegen::http::uri::PathAndQuery::try_from(rpc.as_str()).unwrap();
             let mut request = Request::new(tokio_stream::iter([message(&mut rng)]));
             request.set_timeout(Duration::from_secs(10));
             let read_responses = async {
@@ -81,8 +82,11 @@ async fn random_bytes_never_make_the_coordinator_panic() {
                 }
                 Ok::<_, Status>(())
             };
-            let code = read_responses.await.map_or_else(|status| status.code(), |()| Code::Ok);
-            *codes.entry(code as i32).or_default() += 1;
+            let status = read_responses.await.err().unwrap_or_else(|| Status::ok(""));
+            *codes.entry(status.code() as i32).or_default() += 1;
+            if status.code() == Code::Unavailable {
+                unavailable.push(format!("{rpc}: {}", status.message()));
+            }
         }
     }
 
@@ -97,5 +101,5 @@ async fn random_bytes_never_make_the_coordinator_panic() {
             .is_some_and(|n| *n > MESSAGES_PER_RPC),
         "{codes:?}"
     );
-    assert!(!codes.contains_key(&(Code::Unavailable as i32)), "{codes:?}");
+    assert!(unavailable.is_empty(), "seed {seed}: {unavailable:#?}");
 }

@@ -204,6 +204,8 @@ fn init_metadata(state: &mut State, addresses: &[SocketAddr]) {
         version: 1,
         cluster_id: "cluster".into(),
         epoch: 1,
+        // No upgrade is in progress, so every feature is available.
+        feature_level: u32::MAX,
         nodes: (1..)
             .zip(addresses)
             .map(|(node_id, address)| node::Node {
