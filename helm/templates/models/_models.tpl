@@ -68,7 +68,7 @@ A pod whose default model differs from the running pods' would never become read
 {{- range .models -}}
 {{- $mib := dig (base .) $precision 0 $.known -}}
 {{- /* As the default, the built-in model is part of the process's overhead. Otherwise, a node reserves this much. */ -}}
-{{- if and (hasPrefix "efficientnet-lite0" .) (ne . (include "omma.defaultModelName" $.root)) -}}{{- $mib = 285 -}}{{- end -}}
+{{- if and (hasPrefix "efficientnet-lite0" .) (ne . (include "omma.defaultModelName" $.root)) -}}{{- $mib = 791 -}}{{- end -}}
 {{- $needed = add $needed (dig . $mib $.root.Values.models.memoryMib) -}}
 {{- end -}}
 {{- $override := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
