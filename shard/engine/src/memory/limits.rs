@@ -73,7 +73,8 @@ pub(super) fn usage(max_bytes: Option<u64>, read: impl Fn(&Path) -> Option<Strin
         let kib = parse_value(&read(Path::new(file))?, key)?;
         Some(kib * 1024)
     };
-    let used = procfs_bytes("/proc/self/status", "RssAnon")?;
+    // gVisor only reports the whole resident memory.
+    let used = procfs_bytes("/proc/self/status", "RssAnon").or_else(|| procfs_bytes("/proc/self/status", "VmRSS"))?;
 
     let mut limits = Vec::new();
     if let Some(limit_bytes) = max_bytes {
@@ -166,6 +167,12 @@ mod tests {
             ..
         } = usage(max_bytes, read).unwrap();
         (limit_bytes, min_headroom.free, min_headroom.cause)
+    }
+
+    #[test]
+    fn all_resident_memory_counts_if_the_anonymous_part_is_unknown() {
+        let read = |path: &Path| path.ends_with("status").then(|| "VmRSS:\t 3072 kB".to_owned());
+        assert_eq!(usage(Some(5 << 20), read).unwrap().min_headroom.free, 2 << 20);
     }
 
     #[test]
