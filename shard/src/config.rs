@@ -18,7 +18,7 @@ use omma_server::rpc::InProcessChannel;
 use omma_server::security::PeerTlsArgs;
 use omma_server::serve::ConnectionLimits;
 
-use crate::memory_shares::{MIN_MEMORY_MIB, MemoryShares};
+use crate::memory_shares::{MIN_MEMORY_MIB, MemoryShares, parallelism};
 
 /// Without `--memory-limit-mib`, each cache defaults to at most the total memory divided by this.
 const CACHE_MEMORY_DIVISOR: u64 = 32;
@@ -194,7 +194,8 @@ pub struct EncoderArgs {
     #[arg(long, value_name = "PIXELS")]
     pub max_image_pixels: Option<u64>,
     /// Number of images of one tenant that are decoded, or embedded on a CPU, in parallel. One additional thread serves
-    /// the other tenants. Defaults to the number of cores.
+    /// the other tenants. Defaults to the number of cores, but at most one per 512 MiB of the node's memory, and one
+    /// per 256 MiB of --memory-limit-mib.
     #[arg(long, value_name = "THREADS")]
     pub decode_threads: Option<usize>,
     /// Total memory for decoding, in MiB. Images wait until enough of it is free. Defaults to 1024, or to half of
@@ -208,7 +209,7 @@ pub struct EncoderArgs {
     #[arg(long, default_value_t = EncoderConfig::default().max_queued_images, value_name = "IMAGES")]
     pub max_encoder_queue: usize,
     /// Number of images, and of texts, that each model embeds at once on a CPU, for each of queries, writes and jobs.
-    /// The default is one per core. It does not limit the cores that are used.
+    /// The default is the same as for --decode-threads. It does not limit the cores that are used.
     #[arg(long, value_name = "WORKERS")]
     pub encoder_workers: Option<usize>,
     /// Maximum number of images in an inference batch. The default depends on the device.
@@ -217,7 +218,7 @@ pub struct EncoderArgs {
 }
 
 impl EncoderArgs {
-    fn config(&self, memory: MemoryShares, background: BackgroundBudget) -> EncoderConfig {
+    fn config(&self, memory: MemoryShares, parallelism: usize, background: BackgroundBudget) -> EncoderConfig {
         EncoderConfig {
             model: self.model.clone().map_or(ModelSource::BuiltIn, ModelSource::resolve),
             device: self.device,
@@ -229,9 +230,9 @@ impl EncoderArgs {
             max_queued_bytes: memory.decode_queue_bytes,
             decode_timeout: Duration::from_secs(self.max_decode_seconds.max(1)),
             max_queued_images: self.max_encoder_queue,
+            decode_threads: self.decode_threads.filter(|count| *count > 0).unwrap_or(parallelism),
+            workers: self.encoder_workers.filter(|count| *count > 0).unwrap_or(parallelism),
             // 0 lets the encoder choose the value.
-            decode_threads: self.decode_threads.unwrap_or_default(),
-            workers: self.encoder_workers.unwrap_or_default(),
             max_batch: self.max_batch.unwrap_or_default(),
             background,
         }
@@ -257,6 +258,8 @@ pub struct ShardConfig {
     pub cache_bytes: usize,
     /// The settings of the encoder.
     pub encoder: EncoderConfig,
+    /// The number of images that the node's cores and memory let it work on at once.
+    pub parallelism: usize,
     /// The CPU budget of indexing, bulk loads and jobs.
     pub background: BackgroundBudget,
     /// The memory for read responses that have not been sent yet, in bytes. All clients share it.
@@ -287,6 +290,7 @@ impl ShardArgs {
         let cache_bytes = self
             .cache_mib
             .map_or(memory.cache_bytes.min(max_cache_bytes), |mib| mib << 20);
+        let parallelism = parallelism(core_count(), process_memory.limit_bytes(), self.memory_limit_mib);
         let background = BackgroundBudget::new(self.bulk_rate_per_core);
 
         ShardConfig {
@@ -313,7 +317,8 @@ impl ShardArgs {
             },
             disk_space,
             cache_bytes,
-            encoder: self.encoder.config(memory, background.clone()),
+            encoder: self.encoder.config(memory, parallelism, background.clone()),
+            parallelism,
             background,
             response_memory_bytes: memory.response_bytes.max(2 * MAX_MESSAGE_BYTES),
             in_process: None,
@@ -368,6 +373,15 @@ mod tests {
             (5 << 20, 7 << 20)
         );
         assert!(Cli::try_parse_from(["x", "--data", "d", "--memory-limit-mib", "511"]).is_err());
+    }
+
+    #[test]
+    fn the_encoder_follows_the_parallelism_unless_set() {
+        let args = Cli::parse_from(["x", "--data", "d", "--encoder-workers", "40"]).args;
+        let encoder = args
+            .encoder
+            .config(MemoryShares::from_limit_mib(None), 7, BackgroundBudget::default());
+        assert_eq!((encoder.decode_threads, encoder.workers), (7, 40));
     }
 
     /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.

@@ -7,6 +7,29 @@ use omma_server::fair::Budget;
 /// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 
+/// The memory budget that a node needs for each image that it works on at once. Three inferences of the built-in model take
+/// up to 96 MiB. Decoding and comparing, each for requests and for jobs, take four processes that retain 16 MiB each.
+const BUDGET_PER_PARALLEL_IMAGE: u64 = 256 << 20;
+/// With fewer, a slow image would delay all others of its tenant.
+const MIN_PARALLELISM: usize = 2;
+
+/// Returns how many images a node decodes, embeds or compares at once: one per core, if its memory allows that. A pod
+/// without a CPU limit sees all cores of its machine, however small its memory limit is.
+///
+/// `process_limit_bytes` is the limit of the whole process, of which half is left to the indexes. `budget_mib` is
+/// `--memory-limit-mib`.
+pub(crate) fn parallelism(cores: usize, process_limit_bytes: Option<u64>, budget_mib: Option<u64>) -> usize {
+    let budgets = [
+        process_limit_bytes.map(|bytes| bytes / 2),
+        budget_mib.map(|mib| mib.saturating_mul(1 << 20)),
+    ];
+    let Some(budget) = budgets.into_iter().flatten().min() else {
+        return cores;
+    };
+    let affordable = usize::try_from(budget.div_ceil(BUDGET_PER_PARALLEL_IMAGE)).unwrap_or(usize::MAX);
+    cores.min(affordable.max(MIN_PARALLELISM))
+}
+
 /// The shares of the memory budget.
 ///
 /// They add up to 13/16. The rest is for the process itself, inference sessions and messages. Indexes have no share:
@@ -61,6 +84,20 @@ impl MemoryShares {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_scarcer_of_cores_and_memory_limits_the_parallelism() {
+        const GIB: u64 = 1 << 30;
+        assert_eq!(parallelism(64, Some(4 * GIB), None), 8);
+        assert_eq!(parallelism(64, Some(4 * GIB), Some(2048)), 8);
+        assert_eq!(parallelism(64, Some(256 * GIB), Some(1024)), 4);
+        assert_eq!(parallelism(64, Some(4 * GIB), Some(u64::MAX)), 8);
+        assert_eq!(parallelism(64, Some(256 * GIB), None), 64);
+        assert_eq!(parallelism(64, None, None), 64);
+        // A machine reports a little less than its installed memory.
+        assert_eq!(parallelism(8, Some(4 * GIB - (200 << 20)), None), 8);
+        assert_eq!([1, 64].map(|cores| parallelism(cores, Some(GIB / 4), None)), [1, 2]);
+    }
 
     #[test]
     fn the_shares_fit_into_the_limit() {

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_media::compare::{Compare, ComparisonFailed, Mode, Request};
@@ -68,8 +67,8 @@ struct Batch {
     _reservations: [QuotaGuard; 2],
 }
 
-/// A thread pool for comparisons, which tenants share fairly. A tenant can use one thread per core, and one extra
-/// thread stays available for other tenants. Dropping the pool stops its threads.
+/// A thread pool for comparisons, which tenants share fairly. One thread stays available for other tenants while a
+/// tenant uses all that it may. Dropping the pool stops its threads.
 pub struct Comparer {
     queue: Arc<FairQueue<Batch>>,
     batch_capacity: Arc<FairQuota>,
@@ -77,18 +76,18 @@ pub struct Comparer {
 }
 
 impl Comparer {
-    /// Starts the threads. With a `job_budget`, they take their cores from it, and run at the lower CPU priority of
-    /// background jobs. Child processes are started on demand.
+    /// Starts the threads, of which one tenant may use `threads`. With a `job_budget`, they take their cores from it,
+    /// and run at the lower CPU priority of background jobs. Child processes are started on demand.
     ///
     /// # Errors
     /// Fails if a thread cannot be started.
-    pub fn start(job_budget: Option<&BackgroundBudget>) -> Result<Self, ApiError> {
+    pub fn start(threads: usize, job_budget: Option<&BackgroundBudget>) -> Result<Self, ApiError> {
         let comparer = Self {
-            queue: Arc::new(FairQueue::new(core_count())),
+            queue: Arc::new(FairQueue::new(threads)),
             batch_capacity: FairQuota::new(MAX_QUEUED_BATCHES),
             byte_capacity: FairQuota::new(MAX_QUEUED_BYTES),
         };
-        for index in 0..=core_count() {
+        for index in 0..=threads {
             let queue = Arc::clone(&comparer.queue);
             let job_budget = job_budget.cloned();
             let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));

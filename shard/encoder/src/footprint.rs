@@ -21,6 +21,8 @@ const EXPORT_INFERENCE_BYTES: u64 = 32 << 20;
 const WEIGHTS_PER_INFERENCE_BYTE: u64 = 8;
 /// The most patches of an input of 224 pixels. A detector has up to nine times as many.
 const USUAL_PATCH_COUNT: u64 = 256;
+/// A model's inferences for queries, for writes and for jobs are limited separately. One that pauses keeps its memory.
+const INFERENCES_PER_WORKER: u64 = 3;
 const BYTES_PER_INT8: u64 = 1;
 const BYTES_PER_FLOAT: u64 = 4;
 
@@ -35,7 +37,7 @@ pub(crate) struct Footprint {
     tokenizer_bytes: u64,
     /// The memory that the GPU self-test needs temporarily.
     gpu_test_bytes: u64,
-    /// The memory for the intermediate results of each worker.
+    /// The memory for the intermediate results of one inference.
     inference_bytes: u64,
 }
 
@@ -117,15 +119,17 @@ impl Footprint {
 
     /// Returns the peak memory in bytes. See [`EncoderConfig::workers`] for `workers`.
     pub(crate) fn peak_bytes(self, cores: usize, workers: usize) -> u64 {
-        let workers = worker_count(cores, workers) as u64;
-        // Each encoder needs a second copy of its weights while it loads.
-        self.image_encoder_bytes
-            .saturating_add(self.text_encoder_bytes)
-            .saturating_mul(2)
-            .saturating_add(SESSION_OVERHEAD_BYTES)
-            .saturating_add(self.inference_bytes.saturating_mul(workers))
+        let inferences = worker_count(cores, workers) as u64 * INFERENCES_PER_WORKER;
+        let weight_bytes = self.image_encoder_bytes.saturating_add(self.text_encoder_bytes);
+        // Loading needs a second copy of the weights, and tests the model. It ends before the workers start.
+        let loading_bytes = weight_bytes
             .saturating_add(self.gpu_test_bytes)
+            .saturating_add(self.inference_bytes);
+        let running_bytes = self.inference_bytes.saturating_mul(inferences);
+        weight_bytes
+            .saturating_add(SESSION_OVERHEAD_BYTES)
             .saturating_add(self.tokenizer_bytes * TOKENIZER_EXPANSION_FACTOR)
+            .saturating_add(loading_bytes.max(running_bytes))
     }
 }
 
@@ -136,6 +140,18 @@ mod tests {
     use super::*;
     use crate::tests::config;
     use crate::transformer::tests::modified_copy;
+
+    #[test]
+    fn the_peak_is_while_loading_or_while_queries_writes_and_jobs_all_run() {
+        let footprint = Footprint {
+            image_encoder_bytes: 100 << 20,
+            inference_bytes: 10 << 20,
+            ..Footprint::default()
+        };
+        assert_eq!(footprint.peak_bytes(64, 2) >> 20, 116 + 110);
+        assert_eq!(footprint.peak_bytes(64, 8) >> 20, 116 + 240);
+        assert_eq!(footprint.peak_bytes(8, 0), footprint.peak_bytes(64, 8));
+    }
 
     #[test]
     fn the_memory_of_an_inference_grows_with_the_patches() {

@@ -41,8 +41,8 @@ impl Inference {
         Ok(Self {
             encoder,
             encoder_nodes: EncoderNodes::default(),
-            comparer: Comparer::start(/* job_budget */ None)?,
-            job_comparer: Comparer::start(Some(&cluster.config.background))?,
+            comparer: Comparer::start(cluster.config.parallelism, /* job_budget */ None)?,
+            job_comparer: Comparer::start(cluster.config.parallelism, Some(&cluster.config.background))?,
             samplers: Samplers::default(),
             models,
             cluster,

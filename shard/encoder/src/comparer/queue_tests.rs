@@ -6,10 +6,11 @@ use super::*;
 
 #[tokio::test]
 async fn a_tenant_at_its_request_or_byte_limit_does_not_block_others() {
-    let comparer = Comparer::start(None).unwrap();
+    const THREADS: usize = 2;
+    let comparer = Comparer::start(THREADS, None).unwrap();
     let deadline = Deadline::after(Duration::from_secs(60));
     // Occupy all of the first tenant's threads, so that none of its requests starts.
-    for _ in 0..core_count() {
+    for _ in 0..THREADS {
         comparer.queue.hold(
             Flow {
                 tenant: 1,
