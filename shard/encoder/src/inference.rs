@@ -1,10 +1,11 @@
 //! Runs models with ONNX Runtime.
 //!
 //! `runtime` loads the library, `session` runs a graph on a `device`, and `embedding_output` extracts the embedding
-//! from the graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs models that compute no embeddings,
-//! such as OCR models. `shared` lets threads share a session. `operators` and `product` connect ONNX Runtime with
-//! `omma-kernels`.
+//! from the graph's outputs. `gpu` opens, tests and monitors GPU sessions, whose graphs `byte_input` extends. `graph`
+//! runs models that compute no embeddings, such as OCR models. `shared` lets threads share a session. `operators` and
+//! `product` connect ONNX Runtime with `omma-kernels`.
 
+mod byte_input;
 pub(crate) mod device;
 pub(crate) mod embedding_output;
 pub(crate) mod gpu;

@@ -16,6 +16,7 @@
 //! | `text` | Text embeddings |
 //! | `model`, `loaded` | Reading a model's files, and holding its sessions |
 //! | `transformer` | Building ONNX graphs from safetensors checkpoints |
+//! | `onnx` | The messages of the ONNX file format |
 //! | `objects` | Object detection |
 //! | `offload` | Running a model on another node |
 //! | `comparer` | Geometric verification of thumbnails, which also runs in a sandbox |
@@ -76,6 +77,7 @@ mod metrics;
 mod model;
 mod objects;
 mod offload;
+mod onnx;
 mod os;
 mod pipeline;
 mod text;
@@ -182,7 +184,7 @@ impl Encoder {
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
 
-        if config.device == Device::Auto && !loaded::may_have_gpu(&runtime) {
+        if config.device == Device::Auto && !inference::gpu::may_have_gpu(&runtime) {
             config.device = Device::Cpu;
         }
         if config.decode_threads == 0 {

@@ -14,8 +14,7 @@ use omma_media::prepare::CropMode;
 
 use crate::cores::MAX_THREADS;
 use crate::error::{BoxError, no_encoder, spawn_error, unusable_model};
-use crate::inference::gpu::simulated::GpuSimulation;
-use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuSelfTest, SharedGpu};
+use crate::inference::gpu::{FallbackSession, GpuModel, GpuSelfTest, SharedGpu};
 use crate::inference::reference::ReferenceEmbedding;
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession};
@@ -29,11 +28,8 @@ use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Precision, Text
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const DEFAULT_GPU_BATCH_SIZE: usize = 32;
-/// The number of threads per pipeline that feed a GPU. One prepares a batch while the other's batch runs.
+/// The number of threads per pipeline that feed a GPU. One delivers its results while the other's batch runs.
 const CUDA_WORKERS: usize = 2;
-
-const NO_CUDA_MESSAGE: &str =
-    "this ONNX Runtime is not built for CUDA: \"Use a GPU\" in the manual says how to get one that is";
 
 /// Description of a loaded model, for logs and for checking that its embeddings are compatible with stored ones.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,6 +69,8 @@ pub(crate) struct LoadedModelInner {
     pub job_workers: Workers,
     pub text_embedder: TextEmbedder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
+    /// Whether the model was meant to run on a GPU.
+    wants_gpu: bool,
     /// A test image and its embedding, which another node must reproduce before inference is offloaded to it.
     pub reference: ReferenceEmbedding,
     pub speed_on_cpu: Speed,
@@ -141,17 +139,18 @@ impl LoadedModel {
         } else {
             config.device
         };
-        let mut gpu = open_gpu(
+        let gpu_model = GpuModel {
             runtime,
-            &model,
-            ExecutionOptions {
+            model: &model,
+            cpu_session: &cpu_session,
+            execution: ExecutionOptions {
                 device,
                 precision: config.precision,
                 ..execution
             },
-            cpu_session.shape,
-            gpu_batch_size,
-        );
+            max_batch: gpu_batch_size,
+        };
+        let mut gpu = gpu_model.open();
 
         let info = EncoderInfo {
             space_id: model.space_id(&cpu_session.embedding_output.canonical_string(), dimension),
@@ -195,9 +194,10 @@ impl LoadedModel {
             threads,
             parallel_runs: if runs_on_cpu { workers } else { CUDA_WORKERS },
             speed,
+            gpu_turn: (!runs_on_cpu).then(Arc::default),
         };
 
-        let new_cpu_session = || Box::new(cpu_session.clone()) as Box<dyn Infer>;
+        let new_cpu_session = || Box::new(cpu_session.share()) as Box<dyn Infer>;
         let (gpu, request_sessions, job_sessions) = match gpu {
             Ok((session, self_test)) => {
                 let gpu = SharedGpu::new(
@@ -232,6 +232,7 @@ impl LoadedModel {
                 job_workers,
                 text_embedder,
                 gpu,
+                wants_gpu: config.device != Device::Cpu,
                 reference,
                 speed_on_cpu,
             }),
@@ -252,6 +253,19 @@ impl LoadedModel {
     pub fn gpu_failure(&self) -> Option<String> {
         let (_, gpu) = self.inner.gpu.as_ref()?;
         gpu.failure_reason()
+    }
+
+    /// Whether the model runs on the CPU although it should use a GPU, which has failed its self-test or a later batch.
+    pub fn has_fallen_back(&self) -> bool {
+        self.inner.wants_gpu && self.device() == Device::Cpu
+    }
+
+    /// Runs a test image on the model's GPU, which ends a [failure](Self::gpu_failure) if it works. Blocks, and never
+    /// returns if the GPU hangs on that image.
+    pub fn retry_gpu(&self) {
+        if let Some((_, gpu)) = &self.inner.gpu {
+            gpu.retry(&self.inner.reference.pixels);
+        }
     }
 
     /// Returns a handle to the same model that embeds images with `crop_mode`, instead of the model's standard crop.
@@ -345,7 +359,7 @@ fn open_encoders(
         let text_loader = std::thread::Builder::new()
             .spawn_scoped(scope, move || open_text(false))
             .map_err(spawn_error)?;
-        let mut cpu_session = ImageSession::open(runtime, model, execution)?;
+        let cpu_session = ImageSession::open(runtime, model, execution)?;
         let dimension = cpu_session
             .self_test()
             .map_err(|error| unusable_model(&model.name, error))?;
@@ -366,63 +380,6 @@ fn open_encoders(
             TextEmbedder::new(model, text_encoder, dimension),
         ))
     })
-}
-
-pub(crate) fn may_have_gpu(runtime: &Runtime) -> bool {
-    runtime.has_cuda() || GpuSimulation::from_env().is_some()
-}
-
-/// Opens and tests a session on the GPU that `execution` selects. The error says why no GPU can be used.
-fn open_gpu(
-    runtime: &Runtime,
-    model: &Model,
-    execution: ExecutionOptions,
-    shape: [usize; 3],
-    max_batch: usize,
-) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
-    if execution.device == Device::Cpu {
-        return Err(if runtime.has_cuda() {
-            "--device is cpu"
-        } else {
-            NO_CUDA_MESSAGE
-        }
-        .into());
-    }
-    if !may_have_gpu(runtime) {
-        return Err(NO_CUDA_MESSAGE.into());
-    }
-
-    let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
-        let open_image_session = |device, precision| {
-            ImageSession::open(
-                runtime,
-                model,
-                ExecutionOptions {
-                    device,
-                    precision,
-                    ..execution
-                },
-            )
-        };
-        let session: Box<dyn Infer> = match GpuSimulation::from_env() {
-            _ if device == Device::Cpu => return Ok(Box::new(open_image_session(device, precision)?)),
-            Some(simulation) => simulation.open(Box::new(open_image_session(Device::Cpu, None)?))?,
-            None => Box::new(open_image_session(device, precision)?),
-        };
-        // The canary is a test image that is embedded with each GPU batch to detect wrong results. If a batch holds
-        // only one image, the canary needs its own run.
-        let runs_canary_separately = max_batch == 1;
-        Ok(Box::new(CanarySession::new(session, shape, runs_canary_separately)))
-    };
-
-    let precisions = gpu::candidate_precisions(model.is_transformer(), execution.precision)?;
-    GpuCandidate {
-        open: &open,
-        precisions,
-        shape,
-        max_batch,
-    }
-    .open_on(execution.device)
 }
 
 /// Logs which device a model runs on. Fails if a GPU was explicitly requested and cannot be used.

@@ -54,8 +54,8 @@ use super::metrics::{IMAGES, IMAGES_OK};
 
 /// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
-    /// Returns one embedding per image. `images` holds the concatenated input tensors of `batch_size` images.
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError>;
+    /// Returns one embedding per image. An image consists of RGB pixels at the model's input size.
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError>;
 
     /// Whether inference has fallen back from the GPU to the CPU.
     fn is_fallback(&self) -> bool {

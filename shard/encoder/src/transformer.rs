@@ -9,7 +9,6 @@ mod detector;
 mod fused;
 mod graph;
 mod layers;
-mod onnx;
 mod precision;
 mod safetensors;
 mod text;
@@ -139,7 +138,5 @@ impl Transformer {
     }
 }
 
-#[cfg(test)]
-mod cuda_kernels;
 #[cfg(test)]
 pub(crate) mod tests;

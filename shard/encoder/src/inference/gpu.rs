@@ -1,14 +1,16 @@
 //! The GPU self-test. A GPU is only used if it reproduces the CPU's embeddings. Afterwards, `canary` keeps checking its
-//! results, and `fallback` switches to the CPU if it fails.
+//! results, and `fallback` switches to the CPU if it fails. `open` assembles a model's sessions.
 
 mod canary;
 mod fallback;
-pub(crate) mod simulated;
+mod open;
+mod simulated;
 
 use omma_common::vector::normalize;
+use omma_media::prepare::Preprocessing;
 
-pub(crate) use self::canary::CanarySession;
 pub(crate) use self::fallback::{FallbackSession, SharedGpu};
+pub(crate) use self::open::{GpuModel, may_have_gpu};
 use super::device::Device;
 use crate::error::BoxError;
 use crate::pipeline::Infer;
@@ -31,21 +33,20 @@ pub struct GpuSelfTest {
 }
 
 /// A model that may run on a GPU.
-pub(crate) struct GpuCandidate<'a> {
+struct GpuCandidate<'a> {
     /// Opens a session.
-    pub open: &'a dyn Fn(Device, Option<Precision>) -> Result<Box<dyn Infer>, BoxError>,
+    open: &'a dyn Fn(Device, Option<Precision>) -> Result<Box<dyn Infer>, BoxError>,
     /// The precisions to try, in order. `None` stands for the fixed precision of an ONNX export.
-    pub precisions: Vec<Option<Precision>>,
-    /// Channels, height and width of an image.
-    pub shape: [usize; 3],
-    pub max_batch: usize,
+    precisions: Vec<Option<Precision>>,
+    preprocessing: &'a Preprocessing,
+    max_batch: usize,
 }
 
 /// Returns the precisions to try on a GPU. 32 bits are the fallback, because some models overflow 16 bits.
 ///
 /// `is_transformer` means that Omma builds the model's graph from safetensors files, and can choose its precision. Any
 /// other model is an ONNX export with a fixed precision, for which the result is `[None]`.
-pub(crate) fn candidate_precisions(
+fn candidate_precisions(
     is_transformer: bool,
     requested: Option<Precision>,
 ) -> Result<Vec<Option<Precision>>, BoxError> {
@@ -59,7 +60,7 @@ pub(crate) fn candidate_precisions(
 
 impl GpuCandidate<'_> {
     /// Opens a session on `gpu` with the first precision that passes the self-test. Blocks.
-    pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
+    fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
         let mut cpu_embeddings = Vec::new();
         let mut last_error = BoxError::from("there is no precision to try");
         for precision in self.precisions.iter().copied() {
@@ -96,10 +97,8 @@ impl GpuCandidate<'_> {
     fn cpu_embeddings(&self) -> Result<Vec<Vec<f32>>, BoxError> {
         let mut session = (self.open)(Device::Cpu, Some(Precision::Float))?;
         let embed = |seed| {
-            Ok(session
-                .run(&synthetic_image(self.shape, seed).collect::<Vec<_>>(), 1)?
-                .pop()
-                .unwrap_or_default())
+            let image = synthetic_image(self.preprocessing, seed);
+            Ok(session.run(&[&image])?.pop().unwrap_or_default())
         };
         (0..TEST_IMAGE_COUNT).map(embed).collect()
     }
@@ -109,11 +108,10 @@ impl GpuCandidate<'_> {
     fn test(&self, session: &mut dyn Infer, cpu_embeddings: &[Vec<f32>]) -> Result<(f32, usize), BoxError> {
         let mut min_similarity = 1.0f32;
         let mut max_batch = 0;
+        let images: [_; TEST_IMAGE_COUNT] = std::array::from_fn(|seed| synthetic_image(self.preprocessing, seed));
         for size in fallback::batch_sizes(self.max_batch) {
-            let images: Vec<_> = (0..size)
-                .flat_map(|index| synthetic_image(self.shape, index % TEST_IMAGE_COUNT))
-                .collect();
-            let embeddings = match session.run(&images, size) {
+            let batch: Vec<&[u8]> = images.iter().map(Vec::as_slice).cycle().take(size).collect();
+            let embeddings = match session.run(&batch) {
                 Ok(embeddings) if embeddings.len() == size => embeddings,
                 Ok(_) => return Err("it returned the wrong number of embeddings".into()),
                 Err(error) if max_batch > 0 && is_out_of_memory(&error.to_string()) => break,
@@ -138,13 +136,19 @@ impl GpuCandidate<'_> {
 }
 
 fn is_out_of_memory(error: &str) -> bool {
-    ["out of memory", "Failed to allocate", "ALLOC_FAILED"]
-        .iter()
-        .any(|pattern| error.contains(pattern))
+    // cuBLAS says `ALLOC_FAILED`, and cuDNN 9 says `DEVICE_ALLOCATION_FAILED`.
+    [
+        "out of memory",
+        "Failed to allocate",
+        "ALLOC_FAILED",
+        "DEVICE_ALLOCATION_FAILED",
+    ]
+    .iter()
+    .any(|pattern| error.contains(pattern))
 }
 
 /// Returns an ONNX Runtime error message without its C++ source locations.
-pub(super) fn summarize_error(error: &BoxError) -> String {
+fn summarize_error(error: &BoxError) -> String {
     let message = error.to_string();
     let markers = [
         "CUDA failure",
@@ -159,18 +163,19 @@ pub(super) fn summarize_error(error: &BoxError) -> String {
     rest.split(" ; ").next().unwrap_or(rest).trim().to_owned()
 }
 
-/// Generates a synthetic image tensor of sine waves, whose direction and wavelength depend on `seed` and the channel.
-pub(crate) fn synthetic_image([channels, height, width]: [usize; 3], seed: usize) -> impl Iterator<Item = f32> {
+/// Generates the RGB pixels of sine waves, whose direction and wavelength depend on `seed` and the channel.
+pub(crate) fn synthetic_image(preprocessing: &Preprocessing, seed: usize) -> Vec<u8> {
     const BASE_RADIANS_PER_PIXEL: f32 = 0.03;
-    (0..channels * height * width).map(move |index| {
-        let x = index % width;
-        let y = index / width % height;
-        let channel = index / width / height;
+    let (width, _) = preprocessing.output_size().unwrap_or_default();
+    let value = |index: usize| {
+        let x = index / 3 % width as usize;
+        let y = index / 3 / width as usize;
         // Each seed and channel has its own wave. The wave's index serves as its angle, and also raises its frequency.
-        let wave_index = (seed * channels + channel) as f32;
+        let wave_index = (seed * 3 + index % 3) as f32;
         let distance_along_wave = x as f32 * wave_index.cos() + y as f32 * wave_index.sin();
-        (distance_along_wave * BASE_RADIANS_PER_PIXEL * (1.0 + wave_index)).sin()
-    })
+        (128.0 + 100.0 * (distance_along_wave * BASE_RADIANS_PER_PIXEL * (1.0 + wave_index)).sin()) as u8
+    };
+    (0..preprocessing.output_len()).map(value).collect()
 }
 
 /// Returns the cosine similarity, or 0 if a vector is not finite or the dimensions differ.
@@ -180,5 +185,8 @@ pub(crate) fn cosine(mut a: Vec<f32>, mut b: Vec<f32>) -> f32 {
     normalized.map_or(0.0, |()| a.iter().zip(b).map(|(a, b)| a * b).sum())
 }
 
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod stub_cuda;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! An ONNX Runtime session that turns batches of preprocessed images into vectors.
+//! An ONNX Runtime session that turns batches of RGB pixels into vectors.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use half::slice::HalfFloatSliceExt;
 use half::vec::HalfFloatVecExt;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_DIMENSION;
+use omma_media::prepare::Preprocessing;
 use ort::ep;
 use ort::session::builder::{GraphOptimizationLevel, SessionBuilder};
 use ort::session::{Session, SessionInputValue};
@@ -17,15 +18,15 @@ use super::device::Device;
 use super::embedding_output::{EmbeddingOutput, IMAGE_OUTPUT_NAMES, Output};
 use super::runtime::Runtime;
 use super::shared::SharedSession;
-use super::{gpu, operators};
-use crate::error::{BoxError, no_encoder, unusable_model};
+use super::{byte_input, operators};
+use crate::error::{BoxError, unusable_model};
 use crate::model::projection::Projection;
-use crate::model::{Model, OnnxGraph};
+use crate::model::{Model, OnnxGraph, weights};
+use crate::onnx;
 use crate::pipeline::Infer;
 use crate::transformer::{BuiltGraph, Precision, WEIGHTS_FILE};
 
-/// An image encoder on a device. Its clones share the weights, and may run at the same time on a CPU.
-#[derive(Clone)]
+/// An image encoder on a device.
 pub(crate) struct ImageSession {
     session: SharedSession,
     pub input: ImageInput,
@@ -38,16 +39,27 @@ pub(crate) struct ImageSession {
     /// For a detector, the dimension of the object embeddings within its output.
     object_dimension: Option<usize>,
     /// Channels, height, width of one image.
-    pub shape: [usize; 3],
+    shape: [usize; 3],
+    preprocessing: Preprocessing,
+    /// The input of the latest run, as floats or as bytes. The buffers are reused, because new ones cause page faults.
+    floats: Vec<f32>,
+    bytes: Vec<u8>,
 }
 
 #[derive(Clone)]
 pub(crate) struct ImageInput {
     name: String,
-    /// Whether the input takes 16-bit floats.
-    is_f16: bool,
+    format: InputFormat,
     /// Whether the graph was exported for a batch of exactly one.
     pub has_fixed_batch: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum InputFormat {
+    Float32,
+    Float16,
+    /// RGB pixels, which the graph normalizes itself.
+    Bytes,
 }
 
 /// A text input of a graph that contains both an image encoder and a text encoder. Every run must supply all inputs of
@@ -81,13 +93,77 @@ impl ImageSession {
             projection,
             object_dimension: model.object_dimension(),
             shape,
+            preprocessing: model.preprocessing.clone(),
+            floats: Vec::new(),
+            bytes: Vec::new(),
         })
     }
 
+    /// Returns a session with the same weights. On a CPU, both may run at the same time.
+    pub(crate) fn share(&self) -> Self {
+        Self {
+            session: self.session.clone(),
+            input: self.input.clone(),
+            text_inputs: self.text_inputs.clone(),
+            embedding_output: self.embedding_output.clone(),
+            projection: self.projection.clone(),
+            preprocessing: self.preprocessing.clone(),
+            floats: Vec::new(),
+            bytes: Vec::new(),
+            ..*self
+        }
+    }
+
+    /// Opens this session's `model` again, with a graph that normalizes the pixels itself.
+    ///
+    /// An export with external weights still takes floats. ONNX Runtime only finds those weights next to the file of an
+    /// unchanged graph.
+    pub(crate) fn reopen_for_bytes(
+        &self,
+        runtime: &Runtime,
+        model: &Model,
+        execution: ExecutionOptions,
+    ) -> Result<Self, BoxError> {
+        let data_type = if self.input.format == InputFormat::Float16 {
+            onnx::FLOAT16
+        } else {
+            onnx::FLOAT
+        };
+        let extend = |graph| byte_input::accept_bytes(graph, &self.input.name, data_type, &self.preprocessing);
+
+        let mut builder = session_builder(runtime, execution)?;
+        let session = match &model.graph {
+            OnnxGraph::File(path) if weights::list_files(path)?.len() > 1 => {
+                return Self::new(SharedSession::new(builder.commit_from_file(path)?), model);
+            }
+            OnnxGraph::File(path) => builder.commit_from_memory(&extend(std::fs::read(path)?)?)?,
+            OnnxGraph::Bytes(bytes) => builder.commit_from_memory(&extend(bytes.to_vec())?)?,
+            OnnxGraph::Safetensors(transformer, modality) => {
+                let precision = execution.precision.unwrap_or(Precision::Int8);
+                let mut graph = transformer.build_graph(*modality, precision, runtime)?;
+                graph.model = extend(graph.model)?;
+                open_built_graph(builder, graph)?
+            }
+        };
+        Ok(Self {
+            session: SharedSession::new(session),
+            input: ImageInput {
+                name: byte_input::PIXELS.to_owned(),
+                format: InputFormat::Bytes,
+                ..self.input
+            },
+            ..self.share()
+        })
+    }
+
+    pub(crate) fn takes_bytes(&self) -> bool {
+        self.input.format == InputFormat::Bytes
+    }
+
     /// Tests the model with a blank and a striped image. Returns the embedding dimension.
-    pub(crate) fn self_test(&mut self) -> Result<u32, BoxError> {
+    pub(crate) fn self_test(&self) -> Result<u32, BoxError> {
         let image = vec![0.0; self.shape.iter().product()];
-        let embedding = self.run(&image, 1)?.pop().unwrap_or_default();
+        let embedding = self.run_normalized(&image)?.pop().unwrap_or_default();
         if !embedding.iter().all(|number| number.is_finite()) {
             return Err("its output for a plain image is infinite or not a number".into());
         }
@@ -102,13 +178,13 @@ impl ImageSession {
 
     /// Rejects a model whose embedding of a striped image equals `blank_embedding`. Such a model ignores its input, so
     /// every image would match every query with a score of 1.
-    fn check_distinguishes_images(&mut self, blank_embedding: &[f32]) -> Result<(), BoxError> {
+    fn check_distinguishes_images(&self, blank_embedding: &[f32]) -> Result<(), BoxError> {
         const RELATIVE_TOLERANCE: f32 = 1e-6;
         // A ramp from 0 to 1 that repeats every seven pixels.
         let stripes: Vec<_> = (0..self.shape.iter().product())
             .map(|index: usize| (index % 7) as f32 / 6.0)
             .collect();
-        let striped_embedding = self.run(&stripes, 1)?.pop().unwrap_or_default();
+        let striped_embedding = self.run_normalized(&stripes)?.pop().unwrap_or_default();
         if blank_embedding
             .iter()
             .zip(striped_embedding)
@@ -119,19 +195,24 @@ impl ImageSession {
             Err("it does not tell different images apart: its weights may be damaged".into())
         }
     }
-}
 
-impl Infer for ImageSession {
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    /// Embeds normalized images, whose channels-first tensors are concatenated in `images`.
+    pub(crate) fn run_normalized(&self, images: &[f32]) -> Result<Vec<Vec<f32>>, BoxError> {
         let [channels, height, width] = self.shape;
+        let batch_size = images.len() / (channels * height * width);
         let shape = [batch_size, channels, height, width];
-        let f16_images: Vec<f16>;
-        let image: SessionInputValue<'_> = if self.input.is_f16 {
-            f16_images = Vec::from_f32_slice(images);
-            TensorRef::from_array_view((shape, f16_images.as_slice()))?.into()
+        if self.input.format == InputFormat::Float16 {
+            let images: Vec<f16> = Vec::from_f32_slice(images);
+            self.run_graph(
+                TensorRef::from_array_view((shape, images.as_slice()))?.into(),
+                batch_size,
+            )
         } else {
-            TensorRef::from_array_view((shape, images))?.into()
-        };
+            self.run_graph(TensorRef::from_array_view((shape, images))?.into(), batch_size)
+        }
+    }
+
+    fn run_graph(&self, image: SessionInputValue<'_>, batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let mut inputs = vec![(self.input.name.as_str(), image)];
         for TextInput {
             name,
@@ -150,6 +231,29 @@ impl Infer for ImageSession {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
         })
+    }
+}
+
+impl Infer for ImageSession {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
+        let [channels, height, width] = self.shape;
+        let batch_len = images.len() * channels * height * width;
+        if self.takes_bytes() {
+            self.bytes.clear();
+            self.bytes.reserve_exact(batch_len);
+            for pixels in images {
+                self.bytes.extend_from_slice(pixels);
+            }
+            let tensor = TensorRef::from_array_view(([images.len(), height, width, channels], self.bytes.as_slice()))?;
+            return self.run_graph(tensor.into(), images.len());
+        }
+
+        self.floats.clear();
+        self.floats.reserve_exact(batch_len);
+        for pixels in images {
+            self.preprocessing.normalize(pixels, &mut self.floats);
+        }
+        self.run_normalized(&self.floats)
     }
 }
 
@@ -182,10 +286,9 @@ pub(crate) fn open_session(
             )?,
         })
     };
-    open().map(SharedSession::new).map_err(|error| match execution.device {
-        Device::Cuda(_) => no_encoder(gpu::summarize_error(&error)),
-        _ => unusable_model(model, error),
-    })
+    open()
+        .map(SharedSession::new)
+        .map_err(|error| unusable_model(model, error))
 }
 
 pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
@@ -255,9 +358,9 @@ fn find_inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<Tex
 fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, String> {
     let name = input.name();
     let shape = shape(input);
-    let is_f16 = match input.dtype().tensor_type() {
-        Some(TensorElementType::Float32) => false,
-        Some(TensorElementType::Float16) => true,
+    let format = match input.dtype().tensor_type() {
+        Some(TensorElementType::Float32) => InputFormat::Float32,
+        Some(TensorElementType::Float16) => InputFormat::Float16,
         _ => {
             return Err(format!(
                 "its input {name} is {:?}, not a tensor of floats",
@@ -281,7 +384,7 @@ fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, 
     }
     Ok(ImageInput {
         name: name.to_owned(),
-        is_f16,
+        format,
         has_fixed_batch: shape[0] == 1,
     })
 }

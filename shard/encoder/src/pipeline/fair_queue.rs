@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_server::fair::{FairQuota, QuotaGuard};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use self::state::{ACTIVITY_WINDOW, State};
 
@@ -136,11 +136,36 @@ impl<T> FairQueue<T> {
                 None => drop(self.changed.wait_for(&mut state, ACTIVITY_WINDOW)),
             }
         };
+        Some(self.fill_batch(state, first_entry, max_entries, batch_wait, &is_ready))
+    }
 
+    /// Blocks until an entry is queued, without taking it. Returns `false` once the queue is closed.
+    pub(crate) fn wait_for_entry(&self) -> bool {
+        let mut state = self.state.lock();
+        self.changed
+            .wait_while(&mut state, |state| state.lanes.is_empty() && !state.is_closed);
+        !state.is_closed
+    }
+
+    /// Like [`FairQueue::pop`], but returns `None` instead of waiting for the first entry.
+    pub(crate) fn try_pop(&self, max_entries: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
+        let mut state = self.state.lock();
+        let first_entry = state.take(self.max_per_tenant, Instant::now(), &|_| true)?;
+        Some(self.fill_batch(state, first_entry, max_entries, batch_wait, &|_| true))
+    }
+
+    fn fill_batch(
+        &self,
+        mut state: MutexGuard<'_, State<T>>,
+        first_entry: (Lane, T),
+        max_entries: usize,
+        batch_wait: Duration,
+        is_ready: &impl Fn(&T) -> bool,
+    ) -> Vec<(Lane, T)> {
         let mut batch = vec![first_entry];
         let batch_deadline = Instant::now() + batch_wait;
         while batch.len() < max_entries && !state.is_closed {
-            match state.take(self.max_per_tenant, Instant::now(), &is_ready) {
+            match state.take(self.max_per_tenant, Instant::now(), is_ready) {
                 Some(next) => batch.push(next),
                 None if batch_wait.is_zero() || self.changed.wait_until(&mut state, batch_deadline).timed_out() => {
                     break;
@@ -153,7 +178,7 @@ impl<T> FairQueue<T> {
         if !state.lanes.is_empty() {
             self.changed.notify_one();
         }
-        Some(batch)
+        batch
     }
 
     /// Wakes a blocked [`FairQueue::pop_ready`], so that it checks the lanes again.

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector::{self, InvalidVector};
 use omma_media::prepare::Preprocessing;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::decode::{PipelineState, spawn};
 use super::fair_queue::{FairQueue, Flow, Lane};
@@ -27,8 +27,13 @@ use super::{EncoderCounters, Infer, Pipeline, Workload};
 use crate::cores::RunningTask;
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 
-/// How long a GPU worker waits for a full batch.
+/// How long a worker lets an idle GPU wait for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
+/// How long a worker waits for its turn on a GPU. It then goes ahead, so that its session can detect a GPU that hangs.
+const MAX_TURN_WAIT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 1 });
+
+/// The lock of [`ModelSetup::gpu_turn`], if the worker holds it.
+type Turn<'a> = Option<MutexGuard<'a, ()>>;
 
 /// The properties of a model that the pipeline needs.
 #[derive(Debug, Clone)]
@@ -49,6 +54,9 @@ pub(crate) struct ModelSetup {
     pub parallel_runs: usize,
     /// The speed that was measured when the model was loaded.
     pub speed: Speed,
+    /// Locked by the worker, of either pipeline, whose batch is on the GPU. The other workers leave their images in the
+    /// queue until it is their turn, so that batches fill up while the GPU is busy.
+    pub gpu_turn: Option<Arc<Mutex<()>>>,
 }
 
 impl ModelSetup {
@@ -122,6 +130,11 @@ impl Workers {
         } else {
             Engine::Gpu { batch: setup.max_batch }
         };
+        let runs_at_once = if setup.gpu_turn.is_some() {
+            1
+        } else {
+            setup.parallel_runs
+        };
         let queue = Arc::new(ModelQueue {
             speed_tracker: Mutex::new(SpeedTracker::new(engine, setup.speed)),
             remote_encoders: Mutex::default(),
@@ -129,7 +142,7 @@ impl Workers {
             undecoded_queries: Arc::default(),
             id: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX).with_limit_per_urgency(setup.parallel_runs * setup.max_batch),
-            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, setup.parallel_runs, setup.runs_on_cpu),
+            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, runs_at_once, setup.runs_on_cpu),
             max_waiting: setup.parallel_runs * setup.max_batch,
             counters: Counters::default(),
             setup,
@@ -232,20 +245,30 @@ impl ModelQueue {
         self.speed_tracker.lock().best
     }
 
+    /// Blocks until there is a batch and, on a GPU, until it can start. Returns `None` once the queue is closed.
+    fn next_batch(&self, session: &dyn Infer) -> Option<(Vec<(Lane, InferenceTask)>, Turn<'_>)> {
+        let max_batch = self.setup.max_batch;
+        // After a fallback to the CPU, the workers run in parallel.
+        while let Some(gpu_turn) = self.setup.gpu_turn.as_ref().filter(|_| !session.is_fallback()) {
+            if !self.waiting.wait_for_entry() {
+                return None;
+            }
+            let turn = gpu_turn.try_lock_for(MAX_TURN_WAIT);
+            // Another worker may have taken the images in the meantime.
+            if let Some(batch) = self.waiting.try_pop(max_batch, CUDA_BATCH_WAIT) {
+                return Some((batch, turn));
+            }
+        }
+        Some((self.waiting.pop(max_batch, Duration::ZERO)?, None))
+    }
+
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.is_for_jobs();
         if is_for_jobs {
             omma_server::os::lower_to_job_priority();
         }
-        let batch_wait = if self.setup.runs_on_cpu {
-            Duration::ZERO
-        } else {
-            CUDA_BATCH_WAIT
-        };
-        // The input of a GPU batch has tens of megabytes. The GPU would be idle during the page faults of a new buffer.
-        let mut tensor = Vec::new();
 
-        while let Some(batch) = self.waiting.pop(self.setup.max_batch, batch_wait) {
+        while let Some((batch, turn)) = self.next_batch(session.as_ref()) {
             // Taking the batch has made room in the queue, so decoding can resume.
             self.wake_decoders();
             let (lanes, batch): (Vec<Lane>, Vec<InferenceTask>) = batch.into_iter().unzip();
@@ -272,7 +295,7 @@ impl ModelQueue {
                 })
                 .collect();
             if !live_tasks.is_empty() {
-                self.infer(session.as_mut(), live_tasks, &mut tensor);
+                self.infer(session.as_mut(), live_tasks, turn);
             }
             let time_per_task = start.elapsed() / lanes.len() as u32;
             for lane in lanes {
@@ -282,23 +305,19 @@ impl ModelQueue {
     }
 
     /// Runs the model on the next input of each task. A task has one input for each model and each crop of its image,
-    /// and is queued again until no input remains. `tensor` is a reusable buffer for the model's input.
-    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>, tensor: &mut Vec<f32>) {
+    /// and is queued again until no input remains.
+    fn infer(&self, session: &mut dyn Infer, mut batch: Vec<InferenceTask>, turn: Turn<'_>) {
         let start = Instant::now();
-        let preprocessing = &self.setup.preprocessing;
         let images = batch.len();
         self.speed_tracker.lock().begin_run(images, start);
-        tensor.clear();
-        tensor.reserve_exact(images * preprocessing.output_len());
-        for input in batch.iter().filter_map(|task| task.inputs.front()) {
-            preprocessing.normalize(&input.pixels, tensor);
-        }
+        let inputs = batch.iter().filter_map(|task| task.inputs.front());
+        let pixels: Vec<&[u8]> = inputs.map(|input| &input.pixels[..]).collect();
 
         let uses_cpu = self.setup.runs_on_cpu || session.is_fallback();
         let flows = batch.iter().map(|task| task.context.lane.flow);
         let most_urgent_flow = flows.max_by_key(|flow| flow.is_urgent).filter(|_| uses_cpu);
         let running_task = most_urgent_flow.map(|flow| RunningTask::new(self.pipeline.workload.purpose(flow)));
-        let result = catch_unwind(AssertUnwindSafe(|| session.run(tensor, images)))
+        let result = catch_unwind(AssertUnwindSafe(|| session.run(&pixels)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let threads = running_task.map_or(1.0, RunningTask::finish);
         let end = Instant::now();
@@ -309,6 +328,7 @@ impl ModelQueue {
             threads,
             is_fallback: session.is_fallback(),
         });
+        drop(turn);
 
         let time_per_image = (end - start) / u32::try_from(batch.len()).unwrap_or(1);
         let mut finished_images = 0;

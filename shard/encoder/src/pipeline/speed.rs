@@ -21,12 +21,13 @@ pub struct Speed {
 }
 
 impl Speed {
-    /// Times a single image and a batch of `batch` images. `input_len` is the number of values per image. Blocks.
+    /// Times a single image and a batch of `batch` images. `input_len` is the number of bytes per image. Blocks.
     pub(crate) fn measure(session: &mut dyn Infer, input_len: usize, batch: usize) -> Result<Self, BoxError> {
+        let image = vec![0; input_len];
         let mut time = |batch: usize| {
-            let images = vec![0.0; batch * input_len];
+            let images = vec![image.as_slice(); batch];
             let start = Instant::now();
-            session.run(&images, batch).map(|_| start.elapsed().as_secs_f64())
+            session.run(&images).map(|_| start.elapsed().as_secs_f64())
         };
         let latency = time(1)?;
         let batch_seconds = if batch > 1 { time(batch)? } else { latency };

@@ -12,6 +12,7 @@ use super::model_queue::{ModelSetup, Workers};
 use super::*;
 use crate::Device;
 
+mod gpu_turns;
 mod remote_encoders;
 mod several_models;
 mod tenants;
@@ -26,21 +27,22 @@ fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     }
 }
 
-/// A fake model that sleeps, and then returns `[mean of the input, 1]`. It records its batch sizes.
+/// A fake model that sleeps, and then returns `[mean of the pixels × factor, 1]`. It records its batch sizes.
 #[derive(Clone, Default)]
 struct Mean {
     pause: Duration,
+    factor: Option<f32>,
     batches: Arc<Mutex<Vec<usize>>>,
 }
 
 impl Infer for Mean {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         std::thread::sleep(self.pause);
-        self.batches.lock().push(batch);
-        let input_len = images.len() / batch;
+        self.batches.lock().push(images.len());
+        let mean = |pixels: &[u8]| pixels.iter().copied().map(f32::from).sum::<f32>() / pixels.len() as f32;
         Ok(images
-            .chunks_exact(input_len)
-            .map(|input| vec![input.iter().sum::<f32>() / input_len as f32, 1.0])
+            .iter()
+            .map(|pixels| vec![mean(pixels) * self.factor.unwrap_or(1.0), 1.0])
             .collect())
     }
 }
@@ -48,7 +50,7 @@ impl Infer for Mean {
 struct Broken(fn() -> Result<Vec<Vec<f32>>, BoxError>);
 
 impl Infer for Broken {
-    fn run(&mut self, _: &[f32], _: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, _: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         (self.0)()
     }
 }
@@ -57,9 +59,9 @@ impl Infer for Broken {
 struct Blocked(mpsc::Receiver<()>);
 
 impl Infer for Blocked {
-    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         let _ = self.0.recv();
-        Ok(vec![vec![1.0, 1.0]; batch])
+        Ok(vec![vec![1.0, 1.0]; images.len()])
     }
 }
 
@@ -68,11 +70,11 @@ impl Infer for Blocked {
 struct FirstRunBlocked(Arc<Mutex<Option<Blocked>>>);
 
 impl Infer for FirstRunBlocked {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         let blocked = self.0.lock().take();
         match blocked {
-            Some(mut blocked) => blocked.run(images, batch),
-            None => Mean::default().run(images, batch),
+            Some(mut blocked) => blocked.run(images),
+            None => Mean::default().run(images),
         }
     }
 }
@@ -125,15 +127,19 @@ impl TestPipeline {
     }
 }
 
-/// Adds a model whose input is the image's values times `factor`.
-fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Workers {
+/// Adds a model whose workers all run at once.
+fn model(pipeline: &Pipeline, workers: Vec<Box<dyn Infer>>) -> Workers {
+    Workers::start(pipeline, setup(pipeline, workers.len()), workers).unwrap()
+}
+
+fn setup(pipeline: &Pipeline, parallel_runs: usize) -> ModelSetup {
     let resize = Some(Resize::Exact { width: 8, height: 8 });
     let config = &pipeline.shared.config;
     let preprocessing = Preprocessing {
         resize,
         filter: Filter::Bicubic,
         crop: None,
-        factor,
+        factor: 1.0,
         mean: [0.0; 3],
         std: [1.0; 3],
         matches_pillow: false,
@@ -144,24 +150,24 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         latency: 0.05,
         seconds_per_image: 0.05,
     };
-    let setup = ModelSetup {
+    ModelSetup {
         preprocessing,
         output_len: 2,
         is_detector: false,
         max_batch,
         runs_on_cpu,
         threads: 1,
-        parallel_runs: workers.len(),
+        parallel_runs,
         speed,
-    };
-    Workers::start(pipeline, setup, workers).unwrap()
+        gpu_turn: None,
+    }
 }
 
 fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<TestPipeline> {
     let budget = Arc::new(Budget::new(config.decode_memory));
     let pipeline = Pipeline::start(config, Workload::Requests, budget).unwrap();
     Arc::new(TestPipeline {
-        model: model(&pipeline, 1.0, workers),
+        model: model(&pipeline, workers),
         pipeline,
     })
 }

@@ -4,8 +4,8 @@ use omma_kernels::{Dense, LayerNorm, LinearWeights, Multiplier};
 
 use super::graph::{BuiltGraph, GraphBuilder, Value, transpose};
 use super::layers::{BlockNames, EncoderBuilder, OutputTokens};
-use super::onnx;
 use crate::error::BoxError;
+use crate::onnx;
 
 /// The names of the input and the output of a [`product_graph`].
 pub(crate) const PRODUCT_INPUT: &str = "tokens";

@@ -7,7 +7,7 @@ use half::slice::HalfFloatSliceExt;
 use prost::Message;
 
 use super::fused::Step;
-use super::onnx::{self, Attribute, ValueInfo};
+use crate::onnx::{self, Attribute, ValueInfo};
 
 /// The name of the in-memory external data file that holds a graph's weights.
 pub(crate) const WEIGHTS_FILE: &str = "weights";

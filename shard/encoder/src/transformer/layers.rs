@@ -8,11 +8,11 @@ use omma_kernels::{Activation, Multiplier};
 use super::config::{Architecture, Hyperparameters};
 use super::fused::Step;
 use super::graph::{GraphBuilder, Value};
-use super::onnx::Attribute;
 use super::precision::Precision;
 use super::safetensors::Tensors;
 use super::{Modality, Transformer};
 use crate::error::BoxError;
+use crate::onnx::Attribute;
 
 /// The names of a block's layers in an architecture's checkpoints.
 pub(super) struct BlockNames {

@@ -11,7 +11,6 @@ use crate::cores::{Purpose, RunningTask};
 use crate::inference::runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession};
 use crate::model::Model;
-use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
 use crate::{Device, Encoder, EncoderConfig, ModelSource};
 
@@ -128,12 +127,12 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
         let image = |scale: f32| (0..3 * 32 * 32).map(move |i| scale * (i as f32).sin());
         let alone = open(1)
             .unwrap()
-            .run(&image(1.0).collect::<Vec<_>>(), 1)
+            .run_normalized(&image(1.0).collect::<Vec<_>>())
             .unwrap()
             .remove(0);
         let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(image).collect();
         let _task = RunningTask::new(Purpose::Query);
-        let together = open(3).unwrap().run(&batch, 3).unwrap();
+        let together = open(3).unwrap().run_normalized(&batch).unwrap();
         assert!(together.iter().flatten().all(|number| number.is_finite()), "{name}");
         assert!(
             alone.iter().zip(&together[1]).all(|(a, b)| (a - b).abs() < 1e-4),

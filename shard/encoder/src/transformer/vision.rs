@@ -5,8 +5,8 @@ use super::config::Architecture;
 use super::detector;
 use super::graph::{BuiltGraph, Value};
 use super::layers::{BlockNames, CLIP_BLOCK, EncoderBuilder, OutputTokens};
-use super::onnx::Attribute;
 use crate::error::BoxError;
+use crate::onnx::Attribute;
 
 const DINO_BLOCK: BlockNames = BlockNames {
     norms: ["norm1", "norm2"],

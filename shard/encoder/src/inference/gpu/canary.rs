@@ -1,15 +1,15 @@
 //! Adds a canary (a fixed test image) to each GPU batch, and fails the batch if the canary's embedding changes. A GPU
 //! that overheats or has faulty memory may return wrong results without reporting an error.
 
+use omma_media::prepare::Preprocessing;
+
 use super::{MIN_SIMILARITY, cosine, synthetic_image};
 use crate::error::BoxError;
 use crate::pipeline::Infer;
 
-pub(crate) struct CanarySession {
+pub(super) struct CanarySession {
     session: Box<dyn Infer>,
-    canary_image: Vec<f32>,
-    /// A batch followed by the canary. The buffer is reused, because the GPU is idle while a new one is allocated.
-    input: Vec<f32>,
+    canary_image: Vec<u8>,
     /// Whether the canary needs a separate run, because the model only accepts batches of one.
     runs_separately: bool,
     /// The canary's embedding from the first batch. It can be trusted, because the first batch belongs to the GPU's
@@ -18,12 +18,11 @@ pub(crate) struct CanarySession {
 }
 
 impl CanarySession {
-    pub(crate) fn new(session: Box<dyn Infer>, shape: [usize; 3], runs_separately: bool) -> Self {
+    pub(super) fn new(session: Box<dyn Infer>, preprocessing: &Preprocessing, runs_separately: bool) -> Self {
         let seed = 0;
         Self {
             session,
-            canary_image: synthetic_image(shape, seed).collect(),
-            input: Vec::new(),
+            canary_image: synthetic_image(preprocessing, seed),
             runs_separately,
             expected_embedding: None,
         }
@@ -31,19 +30,12 @@ impl CanarySession {
 }
 
 impl Infer for CanarySession {
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
+        let canary = [self.canary_image.as_slice()];
         let mut embeddings = if self.runs_separately {
-            [
-                self.session.run(images, batch_size)?,
-                self.session.run(&self.canary_image, 1)?,
-            ]
-            .concat()
+            [self.session.run(images)?, self.session.run(&canary)?].concat()
         } else {
-            self.input.clear();
-            self.input.reserve_exact(images.len() + self.canary_image.len());
-            self.input.extend_from_slice(images);
-            self.input.extend_from_slice(&self.canary_image);
-            self.session.run(&self.input, batch_size + 1)?
+            self.session.run(&[images, &canary].concat())?
         };
 
         let canary_embedding = embeddings.pop().unwrap_or_default();

@@ -1,7 +1,6 @@
 //! Shares one GPU session among the worker threads of a model. Batches are padded to a few fixed sizes, and images fall
 //! back to the CPU if the GPU fails.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -19,8 +18,8 @@ const HANG_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 15
 /// The number of consecutive non-finite embeddings after which the GPU counts as failed.
 const MAX_NON_FINITE_STREAK: usize = 32;
 
-/// Returns the sizes to which batches are padded, in ascending order. There are only a few, because CUDA plans kernels
-/// and allocates memory for each new size.
+/// Returns the sizes to which batches are padded, in ascending order. There are only a few, because each size takes
+/// GPU memory, and may have a session of its own.
 pub(super) fn batch_sizes(largest: usize) -> Vec<usize> {
     let mut sizes = vec![1, largest.div_ceil(8), largest.div_ceil(2), largest];
     sizes.dedup();
@@ -56,19 +55,18 @@ pub(crate) struct FallbackSession {
 }
 
 impl Infer for FallbackSession {
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
-        let input_len = images.len() / batch_size;
-        let mut embeddings = Vec::with_capacity(batch_size);
-        while embeddings.len() < batch_size {
-            let remaining_images = &images[embeddings.len() * input_len..];
-            let mut gpu_embeddings = self.gpu.run_batch(remaining_images, input_len).into_iter();
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
+        let mut embeddings = Vec::with_capacity(images.len());
+        while embeddings.len() < images.len() {
+            let remaining_images = &images[embeddings.len()..];
+            let mut gpu_embeddings = self.gpu.run_batch(remaining_images).into_iter();
             // Embed an image on the CPU if its GPU embedding overflowed 16-bit floats. If the whole GPU batch failed,
             // embed one image on the CPU and then try the GPU again.
             let image_count = gpu_embeddings.len().max(1);
-            for image in remaining_images.chunks(input_len).take(image_count) {
+            for image in remaining_images.iter().take(image_count) {
                 embeddings.push(match gpu_embeddings.next().filter(|embedding| is_finite(embedding)) {
                     Some(embedding) => embedding,
-                    None => self.cpu.run(image, 1)?.pop().ok_or("the output is empty")?,
+                    None => self.cpu.run(&[image])?.pop().ok_or("the output is empty")?,
                 });
             }
         }
@@ -132,19 +130,21 @@ impl SharedGpu {
         guard
     }
 
-    #[cfg(test)]
-    pub(super) fn retry_now(&self) {
-        self.state.lock().retry_at = Instant::now();
+    /// Tries a failed GPU again with `image`, without waiting for [`RETRY_INTERVAL`]. Blocks.
+    pub(crate) fn retry(&self, image: &[u8]) {
+        if let Some(mut state) = self.lock_session() {
+            state.retry_at = Instant::now();
+        }
+        self.run_batch(&[image]);
     }
 
-    /// Embeds as many of the leading `images` as fit in one GPU batch. Each image has `input_len` values. Returns no
-    /// embeddings if the GPU hangs, or fails at every batch size.
-    fn run_batch(&self, images: &[f32], input_len: usize) -> Vec<Vec<f32>> {
+    /// Embeds as many of the leading `images` as fit in one GPU batch. Returns no embeddings if the GPU hangs,
+    /// or fails at every batch size.
+    fn run_batch(&self, images: &[&[u8]]) -> Vec<Vec<f32>> {
         let Some(mut guard) = self.lock_session() else {
             return Vec::new();
         };
         let state = &mut *guard;
-        let image_count = images.len() / input_len;
         let max_size = if Instant::now() < state.retry_at {
             state.batch_limit
         } else {
@@ -153,18 +153,13 @@ impl SharedGpu {
 
         // Try the smallest batch size that holds all images, and then ever smaller ones.
         let mut sizes_to_try: Vec<_> = self.sizes.iter().copied().filter(|size| *size <= max_size).collect();
-        sizes_to_try.truncate(sizes_to_try.partition_point(|size| *size < image_count) + 1);
+        sizes_to_try.truncate(sizes_to_try.partition_point(|size| *size < images.len()) + 1);
         let mut embeddings = Vec::new();
         // The batch size that worked, or 0 if none did.
         let mut working_size = 0;
         let mut failure = None;
         while let Some(batch_size) = sizes_to_try.pop() {
-            match run_padded(
-                state.session.as_mut(),
-                &images[..image_count.min(batch_size) * input_len],
-                input_len,
-                batch_size,
-            ) {
+            match run_padded(state.session.as_mut(), images, batch_size) {
                 Ok(gpu_embeddings) => {
                     embeddings = gpu_embeddings;
                     working_size = batch_size;
@@ -222,19 +217,11 @@ fn is_finite(embedding: &[f32]) -> bool {
     embedding.iter().all(|value| value.is_finite())
 }
 
-/// Pads `images` with zeros to a batch of `size`, runs it, and returns the embeddings of the real images.
-fn run_padded(
-    session: &mut dyn Infer,
-    images: &[f32],
-    input_len: usize,
-    size: usize,
-) -> Result<Vec<Vec<f32>>, BoxError> {
-    let image_count = images.len() / input_len;
-    let mut padded = Cow::Borrowed(images);
-    if image_count < size {
-        padded.to_mut().resize(size * input_len, 0.0);
-    }
-    let mut embeddings = session.run(&padded, size)?;
-    embeddings.truncate(image_count);
+/// Runs a batch of exactly `size`: the leading `images`, which are repeated if there are too few. Returns one embedding
+/// for each image that has run.
+fn run_padded(session: &mut dyn Infer, images: &[&[u8]], size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    let batch: Vec<&[u8]> = images.iter().copied().cycle().take(size).collect();
+    let mut embeddings = session.run(&batch)?;
+    embeddings.truncate(images.len());
     Ok(embeddings)
 }

@@ -14,10 +14,10 @@ use crate::pipeline::Infer;
 
 /// The number of batches that a node runs when it loads a model, to check a GPU's results (the self-test) and speed.
 const SELF_TEST_RUNS: usize = 6;
-/// The cache key of an image is a hash of every n-th value of its tensor, which is enough to tell images apart.
+/// The cache key of an image is a hash of every n-th byte of its pixels, which is enough to tell images apart.
 const CACHE_KEY_STRIDE: usize = 61;
 
-pub(crate) struct GpuSimulation {
+pub(super) struct GpuSimulation {
     batch_time: Duration,
     fault: String,
 }
@@ -30,7 +30,7 @@ struct SimulatedGpu {
 }
 
 impl GpuSimulation {
-    pub(crate) fn from_env() -> Option<Self> {
+    pub(super) fn from_env() -> Option<Self> {
         if env!("OMMA_PROFILE") != "debug" {
             return None;
         }
@@ -53,7 +53,7 @@ impl GpuSimulation {
     /// | `wrong-later` | Embeddings are wrong after the self-test |
     /// | `lies` | Like `wrong-later`, but the canary (a test image that the node appends to each batch) stays correct |
     /// | `hangs` | Batches hang shortly after the self-test |
-    pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, BoxError> {
+    pub(super) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, BoxError> {
         match self.fault.as_str() {
             "opening" => Err("CUDA failure 100: no CUDA-capable device is detected".into()),
             _ => Ok(Box::new(SimulatedGpu {
@@ -67,17 +67,17 @@ impl GpuSimulation {
 }
 
 impl Infer for SimulatedGpu {
-    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         let end = Instant::now() + self.simulation.batch_time;
         let mut embeddings = Vec::new();
-        for image in images.chunks(images.len() / batch_size) {
+        for image in images {
             let mut hasher = DefaultHasher::new();
             for value in image.iter().step_by(CACHE_KEY_STRIDE) {
-                hasher.write_u32(value.to_bits());
+                hasher.write_u8(*value);
             }
             embeddings.push(match self.cache.entry(hasher.finish()) {
                 Entry::Occupied(entry) => entry.get().clone(),
-                Entry::Vacant(entry) => entry.insert(self.cpu.run(image, 1)?.pop().unwrap_or_default()).clone(),
+                Entry::Vacant(entry) => entry.insert(self.cpu.run(&[image])?.pop().unwrap_or_default()).clone(),
             });
         }
         std::thread::sleep(end.saturating_duration_since(Instant::now()));
@@ -88,7 +88,7 @@ impl Infer for SimulatedGpu {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
             ("wrong", _) | ("wrong-later", true) => corrupt(&mut embeddings),
             // The canary is the last image of the batch.
-            ("lies", true) => corrupt(&mut embeddings[..batch_size - 1]),
+            ("lies", true) => corrupt(&mut embeddings[..images.len() - 1]),
             // Respond correctly a few times first, so that other nodes start to send their images to this node.
             ("hangs", _) if self.run_count > 2 * SELF_TEST_RUNS => std::thread::sleep(Duration::from_hours(1)),
             _ => {}

@@ -3,15 +3,29 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use omma_media::prepare::Filter;
 use parking_lot::Mutex;
 
 use super::*;
 
-const SHAPE: [usize; 3] = [3, 8, 8];
-const INPUT_LEN: usize = 3 * 8 * 8;
 const BATCH: usize = 32;
+const PREPROCESSING: Preprocessing = Preprocessing {
+    resize: None,
+    filter: Filter::Bicubic,
+    crop: Some((8, 8)),
+    factor: 1.0,
+    mean: [128.0; 3],
+    std: [100.0; 3],
+    matches_pillow: false,
+};
 
-/// A fake session that returns each input as its embedding. Clones share their state.
+fn normalized(pixels: &[u8]) -> Vec<f32> {
+    let mut values = Vec::new();
+    PREPROCESSING.normalize(pixels, &mut values);
+    values
+}
+
+/// A fake session that returns each normalized image as its embedding. Clones share their state.
 #[derive(Clone, Default)]
 struct FakeSession(Arc<Mutex<State>>);
 
@@ -25,13 +39,14 @@ struct State {
 }
 
 impl Infer for FakeSession {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
+        let batch = images.len();
         let mut state = self.0.lock();
         state.batches.push(batch);
         if state.memory.is_some_and(|limit| batch > limit) {
             return Err("out of memory".into());
         }
-        let mut embeddings: Vec<_> = images.chunks(INPUT_LEN).map(<[f32]>::to_vec).collect();
+        let mut embeddings: Vec<_> = images.iter().copied().map(normalized).collect();
         if let Some(corrupt) = state.corrupt {
             corrupt(&mut embeddings);
         }
@@ -64,7 +79,7 @@ fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuSe
     let candidate = GpuCandidate {
         open: &open,
         precisions: candidate_precisions(true, None).unwrap(),
-        shape: SHAPE,
+        preprocessing: &PREPROCESSING,
         max_batch: BATCH,
     };
     candidate
@@ -124,8 +139,15 @@ fn a_weaker_gpu_gets_more_bits_or_smaller_batches() {
 /// Runs `count` images, and checks that each gets its own embedding. Returns the batch sizes that ran on the GPU and on
 /// the CPU.
 fn run(session: &mut FallbackSession, devices: [&FakeSession; 2], count: usize) -> [Vec<usize>; 2] {
-    let images: Vec<_> = (0..count).flat_map(|seed| synthetic_image(SHAPE, seed)).collect();
-    assert!(session.run(&images, count).unwrap().concat() == images);
+    let images: Vec<_> = (0..count).map(|seed| synthetic_image(&PREPROCESSING, seed)).collect();
+    let images: Vec<&[u8]> = images.iter().map(Vec::as_slice).collect();
+    assert!(
+        session
+            .run(&images)
+            .unwrap()
+            .into_iter()
+            .eq(images.into_iter().map(normalized))
+    );
     devices.map(|device| std::mem::take(&mut device.0.lock().batches))
 }
 
@@ -172,8 +194,9 @@ fn no_image_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
         run(&mut session, [&gpu, &cpu], 2) == [vec![], vec![1; 2]]
             && session.gpu.failure_reason().unwrap() == "out of memory"
     );
-    session.gpu.retry_now();
-    assert!(run(&mut session, [&gpu, &cpu], 2) == [vec![4], vec![]] && session.gpu.failure_reason().is_none());
+    session.gpu.retry(&synthetic_image(&PREPROCESSING, 0));
+    assert_eq!(session.gpu.failure_reason(), None);
+    assert_eq!(run(&mut session, [&gpu, &cpu], 2), [vec![1, 4], vec![]]);
     assert_eq!(run(&mut session, [&gpu, &cpu], 20), [vec![32], vec![]]);
 }
 
@@ -193,6 +216,18 @@ fn a_gpu_that_gives_no_finite_embedding_has_failed() {
 }
 
 #[test]
+fn each_library_can_report_a_lack_of_memory() {
+    for error in [
+        "CUDA failure 2: out of memory",
+        "CUBLAS failure 3: CUBLAS_STATUS_ALLOC_FAILED",
+        "CUDNN failure 4004: CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED",
+    ] {
+        assert!(is_out_of_memory(error), "{error}");
+    }
+    assert!(!is_out_of_memory("CUDA failure 719: unspecified launch failure"));
+}
+
+#[test]
 fn source_locations_are_stripped_from_errors() {
     let message =
         "/src/info.cc:60 Parse : FAIL : CUDA failure 35: CUDA driver version is insufficient ; GPU=-1 ; line=67 \n";
@@ -209,15 +244,15 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
     struct Constant;
 
     impl Infer for Stuck {
-        fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
             let _ = (self.0.send(()), self.1.recv());
-            Constant.run(images, batch)
+            Constant.run(images)
         }
     }
 
     impl Infer for Constant {
-        fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
-            Ok(vec![vec![1.0]; batch])
+        fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
+            Ok(vec![vec![1.0]; images.len()])
         }
     }
 
@@ -228,9 +263,9 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
         gpu: gpu.clone(),
         cpu: Box::new(Constant),
     });
-    let stuck = std::thread::spawn(move || first.run(&[0.0], 1).is_ok());
+    let stuck = std::thread::spawn(move || first.run(&[&[0]]).is_ok());
     has_begun.recv().unwrap();
-    assert!(second.run(&[0.0], 1).is_ok() && second.is_fallback());
+    assert!(second.run(&[&[0]]).is_ok() && second.is_fallback());
     drop(release);
-    assert!(stuck.join().unwrap() && second.run(&[0.0], 1).is_ok() && !second.is_fallback());
+    assert!(stuck.join().unwrap() && second.run(&[&[0]]).is_ok() && !second.is_fallback());
 }

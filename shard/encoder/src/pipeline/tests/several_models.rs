@@ -5,7 +5,13 @@ use super::*;
 #[tokio::test]
 async fn each_model_gets_its_own_input_and_results_keep_the_model_order() {
     let pipeline = pipeline(config(), vec![Box::new(Mean::default())]);
-    let other = model(&pipeline, 0.01, vec![Box::new(Mean::default())]);
+    let other = model(
+        &pipeline,
+        vec![Box::new(Mean {
+            factor: Some(0.01),
+            ..Mean::default()
+        })],
+    );
     let first = &pipeline.model.queue;
     let second = &other.queue;
     for (models, means) in [
@@ -50,7 +56,7 @@ async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
         };
         let pipeline = pipeline(config, vec![Box::new(Mean::default())]);
         let (release, blocker) = mpsc::channel();
-        let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(blocker))]);
+        let slow = model(&pipeline, vec![Box::new(Blocked(blocker))]);
         slow.queue
             .wait_estimate
             .record_inference(Flow::DEFAULT, Duration::from_secs(8 * 3600));
@@ -95,14 +101,14 @@ async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
 struct Niceness(mpsc::Sender<i32>);
 
 impl Infer for Niceness {
-    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         // Measure on a child thread, because ONNX Runtime starts its own threads.
         self.0.send(
             std::thread::spawn(|| rustix::process::getpriority_process(None))
                 .join()
                 .unwrap()?,
         )?;
-        Ok(vec![vec![1.0, 1.0]; batch])
+        Ok(vec![vec![1.0, 1.0]; images.len()])
     }
 }
 
@@ -119,7 +125,7 @@ async fn only_jobs_run_at_a_lower_priority_and_sessions_are_dropped_with_their_m
     ] {
         let pipeline = Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
-        let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
+        let model = model(&pipeline, vec![Box::new(Niceness(report))]);
         pipeline
             .encode(
                 image(1),

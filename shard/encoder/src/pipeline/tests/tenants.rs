@@ -127,7 +127,7 @@ async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
     let first_model = &pipeline.model.queue;
     // Each additional model creates a lane, and the first image of a lane is always decoded.
     let others: Vec<_> = (0..4)
-        .map(|_| model(&pipeline, 1.0, vec![Box::new(Mean::default())]))
+        .map(|_| model(&pipeline, vec![Box::new(Mean::default())]))
         .collect();
     let encode = |other: &Workers| {
         pipeline.pipeline.encode(

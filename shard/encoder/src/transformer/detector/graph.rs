@@ -3,9 +3,9 @@
 //! The heads are not quantized, because no later layer would average out the errors.
 
 use crate::error::BoxError;
+use crate::onnx::Attribute;
 use crate::transformer::graph::Value;
 use crate::transformer::layers::{CLIP_BLOCK, EncoderBuilder, OutputTokens};
-use crate::transformer::onnx::Attribute;
 use crate::transformer::vision::CLIP_EMBEDDING;
 
 /// Returns the predictions for images of `size`, given as height and width. Their shape is `[batch, patches, 6 +

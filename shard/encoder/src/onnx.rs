@@ -3,14 +3,14 @@
 use prost::Message;
 
 // Values of `TensorProto.DataType`.
-pub(super) const FLOAT: i32 = 1;
-pub(super) const UINT8: i32 = 2;
-pub(super) const INT8: i32 = 3;
-pub(super) const INT32: i32 = 6;
-pub(super) const INT64: i32 = 7;
-pub(super) const FLOAT16: i32 = 10;
+pub(crate) const FLOAT: i32 = 1;
+pub(crate) const UINT8: i32 = 2;
+pub(crate) const INT8: i32 = 3;
+pub(crate) const INT32: i32 = 6;
+pub(crate) const INT64: i32 = 7;
+pub(crate) const FLOAT16: i32 = 10;
 /// The value of `TensorProto.DataLocation` for a tensor whose data is in a separate file.
-pub(super) const EXTERNAL: i32 = 1;
+pub(crate) const EXTERNAL: i32 = 1;
 // Values of `AttributeProto.AttributeType`.
 const ATTRIBUTE_FLOAT: i32 = 1;
 const ATTRIBUTE_INT: i32 = 2;
@@ -18,7 +18,7 @@ const ATTRIBUTE_STRING: i32 = 3;
 const ATTRIBUTE_INTS: i32 = 7;
 
 #[derive(Clone, Message)]
-pub(super) struct Model {
+pub(crate) struct Model {
     #[prost(int64, tag = "1")]
     pub ir_version: i64,
     #[prost(message, optional, tag = "7")]
@@ -28,7 +28,7 @@ pub(super) struct Model {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct OperatorSet {
+pub(crate) struct OperatorSet {
     #[prost(string, tag = "1")]
     pub domain: String,
     #[prost(int64, tag = "2")]
@@ -36,7 +36,7 @@ pub(super) struct OperatorSet {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Graph {
+pub(crate) struct Graph {
     #[prost(message, repeated, tag = "1")]
     pub nodes: Vec<Node>,
     #[prost(string, tag = "2")]
@@ -50,7 +50,7 @@ pub(super) struct Graph {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Node {
+pub(crate) struct Node {
     #[prost(string, repeated, tag = "1")]
     pub inputs: Vec<String>,
     #[prost(string, repeated, tag = "2")]
@@ -66,7 +66,7 @@ pub(super) struct Node {
 /// An attribute of a node. As in `onnx.proto`, `f`, `i` and `s` hold a float, an integer and a string. `kind` is one of
 /// the `ATTRIBUTE_*` constants, and says which field is set.
 #[derive(Clone, Message)]
-pub(super) struct Attribute {
+pub(crate) struct Attribute {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(float, optional, tag = "2")]
@@ -82,7 +82,7 @@ pub(super) struct Attribute {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Tensor {
+pub(crate) struct Tensor {
     #[prost(int64, repeated, tag = "1")]
     pub dims: Vec<i64>,
     #[prost(int32, tag = "2")]
@@ -98,7 +98,7 @@ pub(super) struct Tensor {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     #[prost(string, tag = "1")]
     pub key: String,
     #[prost(string, tag = "2")]
@@ -106,7 +106,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct ValueInfo {
+pub(crate) struct ValueInfo {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(message, optional, tag = "2")]
@@ -114,13 +114,13 @@ pub(super) struct ValueInfo {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Type {
+pub(crate) struct Type {
     #[prost(message, optional, tag = "1")]
     pub tensor: Option<TensorType>,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct TensorType {
+pub(crate) struct TensorType {
     #[prost(int32, tag = "1")]
     pub elem_type: i32,
     #[prost(message, optional, tag = "2")]
@@ -128,20 +128,20 @@ pub(super) struct TensorType {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Shape {
+pub(crate) struct Shape {
     #[prost(message, repeated, tag = "1")]
     pub dims: Vec<Dimension>,
 }
 
 /// A dimension of a tensor. It is dynamic if it has no value.
 #[derive(Clone, Message)]
-pub(super) struct Dimension {
+pub(crate) struct Dimension {
     #[prost(int64, optional, tag = "1")]
     pub value: Option<i64>,
 }
 
 impl Attribute {
-    pub(super) fn float(name: &str, value: f32) -> Self {
+    pub(crate) fn float(name: &str, value: f32) -> Self {
         Self {
             name: name.to_owned(),
             kind: ATTRIBUTE_FLOAT,
@@ -150,7 +150,7 @@ impl Attribute {
         }
     }
 
-    pub(super) fn int(name: &str, value: i64) -> Self {
+    pub(crate) fn int(name: &str, value: i64) -> Self {
         Self {
             name: name.to_owned(),
             kind: ATTRIBUTE_INT,
@@ -159,7 +159,7 @@ impl Attribute {
         }
     }
 
-    pub(super) fn text(name: &str, value: &str) -> Self {
+    pub(crate) fn text(name: &str, value: &str) -> Self {
         Self {
             name: name.to_owned(),
             kind: ATTRIBUTE_STRING,
@@ -168,7 +168,7 @@ impl Attribute {
         }
     }
 
-    pub(super) fn ints(name: &str, values: &[i64]) -> Self {
+    pub(crate) fn ints(name: &str, values: &[i64]) -> Self {
         Self {
             name: name.to_owned(),
             kind: ATTRIBUTE_INTS,
@@ -180,7 +180,7 @@ impl Attribute {
 
 impl ValueInfo {
     /// Describes a tensor. Dimensions that are `None` are dynamic.
-    pub(super) fn tensor(name: &str, elem_type: i32, shape: &[Option<usize>]) -> Self {
+    pub(crate) fn tensor(name: &str, elem_type: i32, shape: &[Option<usize>]) -> Self {
         let dims = shape
             .iter()
             .map(|dim| Dimension {
