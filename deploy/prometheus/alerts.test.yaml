@@ -275,6 +275,23 @@ tests:
           - {labels: '{alertname="OmmaDiskFillingUp", instance="large"}', value: 1}
           - {labels: '{alertname="OmmaDiskFillingUp", instance="small"}', value: 1}
 
+  - name: a lasting fallback to the CPU raises an alert, a brief one does not
+    interval: 15s
+    input_series:
+      - series: omma_model_cpu_fallback{instance="failed", model="siglip2"}
+        values: 0x8 1x32
+      - series: omma_model_cpu_fallback{instance="failed", model="small"}
+        values: 0x40
+      - series: omma_model_cpu_fallback{instance="brief", model="siglip2"}
+        values: 0x32 1x8
+      - series: omma_model_cpu_fallback{instance="recovered", model="siglip2"}
+        values: 1x32 0x8
+    promql_expr_test:
+      - expr: count by (alertname, instance, model) (ALERTS{alertstate="firing", alertname!="OmmaMetricsMissing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OmmaGpuFallback", instance="failed", model="siglip2"}', value: 1}
+
   - name: overloaded processes raise alerts, idle ones do not
     interval: 15s
     input_series:

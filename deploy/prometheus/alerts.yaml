@@ -269,6 +269,17 @@ groups:
           description: Clients get RESOURCE_EXHAUSTED and should slow down.
           runbook_url: docs/operations/runbooks.md#ommaqueuefull
 
+      - alert: OmmaGpuFallback
+        expr: omma_model_cpu_fallback == 1
+        # A node retries its GPU every minute.
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} runs the model {{ $labels.model }} on its CPU instead of its GPU"
+          description: The GPU has failed, or has not passed its self-test. Embeddings stay correct, but may take longer.
+          runbook_url: docs/operations/runbooks.md#ommagpufallback
+
       - alert: OmmaUnindexedImagesHigh
         expr: omma_index_unindexed_images > 50000
         for: 5m

@@ -29,6 +29,9 @@ pub enum NodeError {
     /// The encoder, which computes embeddings, cannot start.
     #[error("cannot start the encoder: {0}")]
     Encoder(#[source] ApiError),
+    /// The GPU of an encoder node has failed repeatedly.
+    #[error("the GPU does not recover ({0}): check it with `nvidia-smi`, then start the node again")]
+    Gpu(String),
     /// The TLS settings are insecure, or the certificates are unusable.
     #[error(transparent)]
     Security(#[from] SecurityError),

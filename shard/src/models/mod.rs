@@ -176,14 +176,29 @@ impl Models {
         loaded.into_iter()
     }
 
-    /// Writes the throughput metric of each loaded model.
+    /// Writes the throughput and the device of each loaded model.
     pub(crate) fn scrape(&self, out: &mut Scrape) {
-        for model in self.status(&self.metadata()).iter().filter(|model| model.loaded) {
+        let metadata = self.metadata();
+        for model in &metadata.models {
+            let status = self.model_status(model, &metadata);
+            if !status.loaded {
+                continue;
+            }
+
+            let name = ("model", &*model.name);
+            let help = "The highest rate that a model has kept up.";
+            out.gauge("omma_model_images_per_second", help, &[name], status.images_per_second);
+            let help = "Always 1; the label has the device that a model currently runs on.";
+            out.gauge("omma_model_device_info", help, &[name, ("device", &status.device)], 1.0);
+
+            let loaded = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
+            let has_fallen_back = loaded.as_ref().is_some_and(LoadedModel::has_fallen_back);
+            let help = "1 if a model runs on the CPU because its GPU has failed.";
             out.gauge(
-                "omma_model_images_per_second",
-                "The highest rate that a model has kept up.",
-                &[("model", &*model.name)],
-                model.images_per_second,
+                "omma_model_cpu_fallback",
+                help,
+                &[name],
+                f64::from(u8::from(has_fallen_back)),
             );
         }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::shutdown::Shutdown;
 use omma_encoder::{Device, Encoder, EncoderConfig, Precision};
@@ -23,8 +24,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::Status;
 
+use super::gpu_watchdog;
 use super::worker::EncoderWorker;
 use crate::error::NodeError;
+use crate::memory_shares::parallelism;
 use crate::models::{Loader, ModelFiles, Models};
 
 /// How often the node fetches the cluster's list of nodes and models.
@@ -82,7 +85,7 @@ struct EncoderNode {
 /// Runs an encoder node until the shutdown begins.
 ///
 /// # Errors
-/// Fails if the TLS settings, the data folder or the device are unusable.
+/// Fails if the TLS settings, the data folder or the device are unusable, or if the GPU fails and does not recover.
 // The future is boxed so that it is compiled once, in this crate. An `async fn` is compiled in each calling crate.
 #[inline(never)]
 pub fn run_encoder_node(
@@ -109,11 +112,13 @@ async fn run_until_shutdown(args: EncoderNodeArgs, probes: Probes, shutdown: Shu
     let runtime_library = args.onnxruntime;
     // 0 selects the default batch size of the device.
     let max_batch = args.max_batch.map_or(0, usize::from);
+    let node_memory = MemoryMonitor::new(None);
     let config = EncoderConfig {
         device,
         precision,
         runtime_library,
         max_batch,
+        workers: parallelism(core_count(), node_memory.limit_bytes(), None),
         ..EncoderConfig::default()
     };
     let encoder = blocking(move || Encoder::start(config))
@@ -139,7 +144,7 @@ async fn run_until_shutdown(args: EncoderNodeArgs, probes: Probes, shutdown: Shu
         node_id,
         address: name.clone(),
         memory_limit_mib: None,
-        node_memory: MemoryMonitor::new(None),
+        node_memory,
         memory_reservations: Mutex::default(),
     });
     let node = Arc::new(EncoderNode {
@@ -165,10 +170,10 @@ async fn run_until_shutdown(args: EncoderNodeArgs, probes: Probes, shutdown: Shu
         tokio::join!(node.models.run_reconciler(), worker.run())
     };
     tokio::select! {
-        _ = async { tokio::join!(node.poll_cluster(&args.peers, &dialer, metadata_sender), work) } => {}
-        () = shutdown.wait() => {}
+        _ = async { tokio::join!(node.poll_cluster(&args.peers, &dialer, metadata_sender), work) } => Ok(()),
+        failure = gpu_watchdog::wait_for_lasting_failure(&node.models) => Err(NodeError::Gpu(failure)),
+        () = shutdown.wait() => Ok(()),
     }
-    Ok(())
 }
 
 fn host_name() -> Option<String> {

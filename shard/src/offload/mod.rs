@@ -10,6 +10,7 @@
 //! image may be embedded as several *views* (crops), with one task for each.
 
 pub(crate) mod encoder_node;
+mod gpu_watchdog;
 pub(crate) mod link;
 pub(crate) mod worker;
 
