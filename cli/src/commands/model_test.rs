@@ -65,7 +65,8 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     };
 
     let to_cli_error = |error: ApiError| {
-        let advice = suggest_gpu_fix(&error.message).filter(|_| error.message.contains("cannot run on"));
+        let advice =
+            suggest_gpu_fix(&error.message, has_gpu_device()).filter(|_| error.message.contains("cannot run on"));
         CliError::Failed(format!(
             "{}{}",
             error.message,
@@ -103,7 +104,8 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "agreement": test.map(|test| test.min_similarity),
             "batch": test.map(|test| test.max_batch_size),
             "gpu_error": gpu_result.as_ref().err(),
-            "images_per_second": throughput,
+            "images_per_second": throughput.saturated,
+            "mixed_images_per_second": throughput.mixed,
         })
     };
 
@@ -113,12 +115,20 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "model      {}\nlibrary    {}\ndriver     {driver_text}",
             info.model, info.runtime_path
         );
-        let speed = format!("speed      {throughput:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels");
+        let Throughput {
+            saturated,
+            mixed,
+            largest_burst,
+        } = throughput;
+        let speed = format!(
+            "speed      {saturated:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels\n\
+             mixed      {mixed:.1} images/s in bursts of 1 to {largest_burst} images"
+        );
         match &gpu_result {
             Ok(test) => format!("{header}\n{}\n{speed}", describe_gpu(device, test)),
             Err(_) if args.device == Device::Cpu => format!("{header}\ndevice     cpu\n{speed}"),
             Err(error) => {
-                let advice = suggest_gpu_fix(error).map_or(String::new(), |text| format!("\n{text}"));
+                let advice = suggest_gpu_fix(error, has_gpu_device()).map_or(String::new(), |text| format!("\n{text}"));
                 format!(
                     "{header}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}",
                     error.trim_end_matches('.')
@@ -141,21 +151,29 @@ fn describe_gpu(
     format!("device     {device}{precision}, batch size {batch}\nagreement  cosine {min_similarity:.5} to the CPU")
 }
 
-/// Suggests a fix for common GPU errors.
-fn suggest_gpu_fix(error: &str) -> Option<&'static str> {
-    // Check the device files, because containers see `DRIVER_FOLDER` even without GPU access. WSL uses /dev/dxg.
-    let has_driver = ["/dev/nvidiactl", "/dev/dxg"]
+/// Checks the device files, because containers see [`DRIVER_FOLDER`] even without GPU access. WSL uses /dev/dxg.
+fn has_gpu_device() -> bool {
+    ["/dev/nvidiactl", "/dev/dxg"]
         .iter()
-        .any(|file| Path::new(file).exists());
+        .any(|file| Path::new(file).exists())
+}
+
+/// Suggests a fix for common GPU errors.
+fn suggest_gpu_fix(error: &str, has_gpu_device: bool) -> Option<&'static str> {
     if error.contains("cannot open shared object file") && !error.contains("libcuda.so") {
         Some("A CUDA 12 or cuDNN 9 library is missing: install it, and add its folder to LD_LIBRARY_PATH.")
-    } else if !has_driver {
+    } else if !has_gpu_device {
         Some("This machine has no NVIDIA driver, or this container was started without `--gpus`.")
+    } else if error.contains("libcuda.so") {
+        Some("Add the folder of the driver's libcuda.so.1 to LD_LIBRARY_PATH. On GKE, it is /usr/local/nvidia/lib64.")
     } else if error.contains("driver version is insufficient") {
         Some("The driver is too old for CUDA 12: update it.")
     } else if error.contains("no kernel image") || error.contains("ARCH_MISMATCH") {
         Some("The installed libraries do not support this GPU, which may be too old.")
-    } else if error.contains("Failed to allocate") || error.contains("out of memory") {
+    } else if ["Failed to allocate", "out of memory", "ALLOC"]
+        .iter()
+        .any(|text| error.contains(text))
+    {
         Some("The GPU is out of memory: run `nvidia-smi` to see which processes use it.")
     } else {
         None
@@ -203,8 +221,18 @@ fn test_image() -> Result<Bytes, CliError> {
     Ok(jpeg.into())
 }
 
-/// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.
-async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiError> {
+/// Images per second, including decoding.
+#[derive(Clone, Copy)]
+struct Throughput {
+    /// With enough concurrency to saturate the device.
+    saturated: f64,
+    /// With bursts of changing sizes, each of which waits for the previous one. This reveals a device that is slow
+    /// whenever its batch size changes.
+    mixed: f64,
+    largest_burst: usize,
+}
+
+async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<Throughput, ApiError> {
     let models = [encoder.default_model().with_crop_mode(CropMode::WholeImage)];
     let create_thumbnail = false;
     let encode = || {
@@ -233,12 +261,59 @@ async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiE
         Ok::<u32, ApiError>(count)
     };
     let count: u32 = try_join_all((0..concurrency).map(worker)).await?.into_iter().sum();
-    Ok(f64::from(count) / start.elapsed().as_secs_f64())
+    let saturated = f64::from(count) / start.elapsed().as_secs_f64();
+
+    let largest_burst = models[0]
+        .info()
+        .gpu
+        .as_ref()
+        .map_or(cores, |test| test.max_batch_size)
+        .clamp(2, MAX_CONCURRENCY);
+    let start = Instant::now();
+    let mut count = 0;
+    while start.elapsed() < BENCHMARK_DURATION {
+        for size in burst_sizes(largest_burst) {
+            count += try_join_all((0..size).map(|_| encode())).await?.len();
+        }
+    }
+    Ok(Throughput {
+        saturated,
+        mixed: count as f64 / start.elapsed().as_secs_f64(),
+        largest_burst,
+    })
+}
+
+/// Returns one round of bursts, in which small and large ones alternate.
+fn burst_sizes(largest: usize) -> [usize; 4] {
+    [1, largest, largest.div_ceil(8), largest.div_ceil(2)]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_driver_that_loads_can_be_too_old() {
+        let not_loaded = "libcuda.so.1: cannot open shared object file";
+        for (error, has_gpu_device, advice) in [
+            (not_loaded, true, "/usr/local/nvidia/lib64"),
+            (not_loaded, false, "no NVIDIA driver"),
+            ("CUDA driver version is insufficient", true, "update it"),
+            (
+                "libcudnn.so.9: cannot open shared object file",
+                true,
+                "cuDNN 9 library is missing",
+            ),
+            (
+                "CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED",
+                true,
+                "out of memory",
+            ),
+        ] {
+            let suggestion = suggest_gpu_fix(error, has_gpu_device).unwrap();
+            assert!(suggestion.contains(advice), "{error}: {suggestion}");
+        }
+    }
 
     #[test]
     fn driver_description_lists_the_gpus() {
