@@ -3,7 +3,14 @@
 use std::path::Path;
 
 use super::Party;
+#[cfg(target_os = "linux")]
 use super::sockets::inode;
+
+/// Finds nothing, because other systems have no `sock_diag`. [`Network::proxy`](super::Network::proxy) fails there.
+#[cfg(not(target_os = "linux"))]
+fn inode(_local: u16, _remote: u16) -> Option<u64> {
+    None
+}
 
 /// Returns the process that connected from `port` to `our_port` on 127.0.0.1. `run_folder` contains the PID files.
 pub(super) fn caller(run_folder: &Path, port: u16, our_port: u16) -> Option<Party> {
@@ -30,7 +37,7 @@ fn owns_socket(pid: u32, inode: u64) -> bool {
         .any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == socket_link.as_str()))
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 

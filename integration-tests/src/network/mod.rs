@@ -6,6 +6,7 @@
 
 mod callers;
 mod pump;
+#[cfg(target_os = "linux")]
 mod sockets;
 
 use std::collections::HashMap;
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -113,6 +114,7 @@ impl Network {
 
     /// Opens a proxy at `address` for `callee`, which listens at `upstream`.
     pub fn proxy(&mut self, callee: Party, address: &str, upstream: &str) -> Result<()> {
+        ensure!(cfg!(target_os = "linux"), "tests with network faults need Linux");
         let listener = std::net::TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
@@ -180,7 +182,7 @@ async fn connection(shared: Arc<SharedState>, callee: Party, stream: TcpStream, 
     );
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -218,6 +218,7 @@ mod tests {
 
     /// Returns the name, `query · b` and `a · b` for each implementation that this processor supports.
     fn run_implementations(query: &[i16], a: &[i8], b: &[i8]) -> Vec<(&'static str, i32, i32)> {
+        #[cfg_attr(not(target_arch = "x86_64"), allow(unused_mut))]
         let mut results = vec![
             ("dispatched", dot_i16_i8(query, b), dot_i8(a, b)),
             ("portable", dot_i16_i8_portable(query, b), dot_i8_portable(a, b)),

@@ -98,8 +98,10 @@ async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
 }
 
 /// Reports the niceness of its thread.
+#[cfg(target_os = "linux")]
 struct Niceness(mpsc::Sender<i32>);
 
+#[cfg(target_os = "linux")]
 impl Infer for Niceness {
     fn run(&mut self, images: &[&[u8]]) -> Result<Vec<Vec<f32>>, BoxError> {
         // Measure on a child thread, because ONNX Runtime starts its own threads.
