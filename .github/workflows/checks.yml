@@ -47,6 +47,8 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
-        with: { persist-credentials: false }
+        # The test upgrades from the chart of an earlier commit.
+        with: { persist-credentials: false, fetch-depth: 0 }
       - run: .github/prepare-runner disk kind
       - run: deploy/kind/try
+      - run: deploy/kind/dev up && deploy/kind/dev up && deploy/kind/dev down

@@ -40,12 +40,29 @@ def compose() -> dict:
 
 def test_compose_binds_to_localhost_and_pins_images():
     for name, service in compose()["services"].items():
-        assert re.fullmatch(r"[\w./-]+:(dev|v?\d+\.\d+\.\d+)", service["image"]), name
         for port in service.get("ports", []):
             assert port.startswith("127.0.0.1:"), name
-        if service["image"].startswith("omma-"):
+        if "build" in service:
             assert service["read_only"] and service["cap_drop"] == ["ALL"], name
             assert service["build"]["target"] in stages(), name
+        else:
+            assert re.fullmatch(r"[\w./-]+:v?\d+\.\d+\.\d+", service["image"]), name
+
+
+def test_no_two_services_of_compose_build_the_same_tag():
+    tags = [service["image"] for service in compose()["services"].values() if "build" in service and "image" in service]
+    assert tags and len(tags) == len(set(tags))
+
+
+def test_every_server_of_compose_has_a_health_check():
+    assert [name for name, service in compose()["services"].items() if "healthcheck" not in service] == ["cli"]
+
+
+def test_the_cuda_image_finds_the_driver_on_gke_and_can_download_models():
+    stage = DOCKERFILE.split(" AS shard-cuda\n")[1].split("\nFROM ")[0]
+    environment = dict(word.split("=") for line in re.findall(r"^ENV (.*)$", stage, re.MULTILINE) for word in line.split())
+    assert "/usr/local/nvidia/lib64" in environment["LD_LIBRARY_PATH"].split(":")
+    assert environment["OMMA_CACHE"].startswith("/var/lib/omma/")
 
 
 def test_compose_mounts_existing_files():
