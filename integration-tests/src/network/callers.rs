@@ -37,7 +37,8 @@ fn owns_socket(pid: u32, inode: u64) -> bool {
         .any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == socket_link.as_str()))
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

@@ -182,7 +182,8 @@ async fn connection(shared: Arc<SharedState>, callee: Party, stream: TcpStream, 
     );
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
