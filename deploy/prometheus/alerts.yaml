@@ -277,7 +277,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} runs the model {{ $labels.model }} on its CPU instead of its GPU"
-          description: The GPU has failed, or has not passed its self-test. Embeddings stay correct, but may take longer.
+          description: The GPU has failed a batch or its self-test. Embeddings stay correct, but may take longer.
           runbook_url: docs/operations/runbooks.md#ommagpufallback
 
       - alert: OmmaUnindexedImagesHigh

@@ -7,8 +7,9 @@ use omma_server::fair::Budget;
 /// The lowest supported memory limit. Below it, the shares would be too small.
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 
-/// The memory budget that a node needs for each image that it works on at once. Three inferences of the built-in model take
-/// up to 96 MiB. Decoding and comparing, each for requests and for jobs, take four processes that retain 16 MiB each.
+/// The memory budget that a node needs for each image that it works on at once. Three inferences of the built-in model
+/// take up to 96 MiB. Decoding and comparing, each for requests and for jobs, take four processes that retain 16 MiB
+/// each.
 const BUDGET_PER_PARALLEL_IMAGE: u64 = 256 << 20;
 /// With fewer, a slow image would delay all others of its tenant.
 const MIN_PARALLELISM: usize = 2;

@@ -25,8 +25,8 @@ pub(super) async fn wait_for_lasting_failure(models: &Models) -> String {
     .await
 }
 
-/// Returns the error of a model's GPU, unless a retry ends it. The node cannot wait for a batch to retry the GPU, because
-/// it may get no work while it is slow.
+/// Returns the error of a model's GPU, unless a retry ends it. The node cannot wait for a batch to retry the GPU,
+/// because it may get no work while it is slow.
 async fn check(model: LoadedModel) -> Option<String> {
     model.gpu_failure()?;
     let retried_model = model.clone();

@@ -1,5 +1,5 @@
-//! Makes an image encoder's graph normalize its own input. A GPU then receives the RGB bytes, which are a quarter of the
-//! size of the floats, and need no work on the CPU.
+//! Makes an image encoder's graph normalize its own input. A GPU then receives the RGB bytes, which are a quarter of
+//! the size of the floats, and need no work on the CPU.
 
 use omma_media::prepare::Preprocessing;
 use prost::Message;

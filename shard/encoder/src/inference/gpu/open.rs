@@ -11,7 +11,8 @@ use crate::model::{Model, OnnxGraph, weights};
 use crate::pipeline::Infer;
 use crate::{Device, Precision};
 
-/// A larger ONNX export has only one session, because a copy of its weights for each batch size might not fit on the GPU.
+/// A larger ONNX export has only one session, because a copy of its weights for each batch size might not fit on the
+/// GPU.
 const MAX_COPIED_WEIGHT_BYTES: u64 = 256 << 20;
 
 const NO_CUDA_MESSAGE: &str =

@@ -1,5 +1,6 @@
-//! Runs the image models on ONNX Runtime's real CUDA provider, with stubs in place of NVIDIA's libraries. The stubs compute
-//! nothing, so this shows where operators run, what is copied and how often cuDNN plans, but neither accuracy nor speed.
+//! Runs the image models on ONNX Runtime's real CUDA provider, with stubs in place of NVIDIA's libraries. The stubs
+//! compute nothing, so this shows where operators run, what is copied and how often cuDNN plans, but neither accuracy
+//! nor speed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
