@@ -56,7 +56,7 @@ def test_the_job_adds_every_model_or_fails(tmp_path, rejected, added):
         ({"default": "siglip2", "extra": ["clip-b32"]}, {}, 4600),
         ({"default": "siglip2", "extra": ["efficientnet-lite0"]}, {}, 6124),
         ({"extra": ["siglip2", "efficientnet-lite0"]}, {}, 2960),
-        ({"extra": ["siglip2"]}, {"gpu": {"enabled": True}}, 8108),
+        ({"extra": ["siglip2"]}, {"gpu": {"enabled": True}}, 9444),
         ({"extra": ["siglip2"]}, {"extraArgs": ["--model-precision", "float"]}, 8108),
         ({"extra": ["a/large"], "memoryMib": {"a/large": 2000}}, {}, 8000),
     ],

@@ -64,6 +64,7 @@ A pod whose default model differs from the running pods' would never become read
 {{- define "omma.checkModelMemory" -}}
 {{- $shard := .root.Values.shard -}}
 {{- $precision := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
+{{- if and $shard.gpu.enabled (eq $precision "float") -}}{{- $precision = "gpu" -}}{{- end -}}
 {{- $needed := 0 -}}
 {{- range .models -}}
 {{- $mib := dig (base .) $precision 0 $.known -}}
