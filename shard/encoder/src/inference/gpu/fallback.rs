@@ -13,7 +13,7 @@ use crate::pipeline::Infer;
 /// The time after a failed batch until larger batch sizes are tried again. The failure may be temporary, for example if
 /// another program briefly used the GPU memory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
-/// The GPU counts as hung if it does not become available within this time.
+/// The GPU counts as hung while a batch has been running for longer.
 const HANG_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 15 });
 /// The number of consecutive non-finite embeddings after which the GPU counts as failed.
 const MAX_NON_FINITE_STREAK: usize = 32;
@@ -35,7 +35,9 @@ pub(crate) struct SharedGpu {
     state: Mutex<State>,
     /// The reason for falling back to the CPU. It has its own lock, so that readers need not wait for a batch.
     failure: Mutex<Option<String>>,
-    is_hung: AtomicBool,
+    /// When the running batch started. This reveals a hang even if no other batch is waiting.
+    running_since: Mutex<Option<Instant>>,
+    has_logged_hang: AtomicBool,
 }
 
 struct State {
@@ -97,29 +99,29 @@ impl SharedGpu {
             sizes: batch_sizes(max_batch),
             state,
             failure: Mutex::new(None),
-            is_hung: AtomicBool::new(false),
+            running_since: Mutex::new(None),
+            has_logged_hang: AtomicBool::new(false),
         })
     }
 
     /// Returns the reason why inference has fallen back to the CPU, if it has.
     pub(crate) fn failure_reason(&self) -> Option<String> {
-        self.failure
-            .lock()
-            .clone()
-            .or_else(|| self.is_hung.load(Ordering::Relaxed).then(|| "a batch hangs".to_owned()))
+        let hang = self.time_until_hung().is_zero().then(|| "a batch hangs".to_owned());
+        self.failure.lock().clone().or(hang)
+    }
+
+    fn time_until_hung(&self) -> Duration {
+        let running_for = self.running_since.lock().map(|start| start.elapsed());
+        HANG_TIMEOUT.saturating_sub(running_for.unwrap_or_default())
     }
 
     /// Locks the session. Returns `None` while another thread's batch hangs, which cannot be interrupted.
     fn lock_session(&self) -> Option<MutexGuard<'_, State>> {
-        let timeout = if self.is_hung.load(Ordering::Relaxed) {
-            Duration::ZERO
-        } else {
-            HANG_TIMEOUT
-        };
-        let guard = self.state.try_lock_for(timeout);
+        let guard = self.state.try_lock_for(self.time_until_hung());
 
-        let was_hung = self.is_hung.swap(guard.is_none(), Ordering::Relaxed);
-        if guard.is_none() && !was_hung {
+        let hangs = guard.is_none() && self.time_until_hung().is_zero();
+        let has_logged_hang = self.has_logged_hang.swap(hangs, Ordering::Relaxed);
+        if hangs && !has_logged_hang {
             let [model, device] = &self.model_and_device;
             tracing::error!(
                 model,
@@ -159,7 +161,10 @@ impl SharedGpu {
         let mut working_size = 0;
         let mut failure = None;
         while let Some(batch_size) = sizes_to_try.pop() {
-            match run_padded(state.session.as_mut(), images, batch_size) {
+            *self.running_since.lock() = Some(Instant::now());
+            let result = run_padded(state.session.as_mut(), images, batch_size);
+            *self.running_since.lock() = None;
+            match result {
                 Ok(gpu_embeddings) => {
                     embeddings = gpu_embeddings;
                     working_size = batch_size;

@@ -265,6 +265,12 @@ fn the_cpu_takes_over_while_a_batch_hangs() {
     });
     let stuck = std::thread::spawn(move || first.run(&[&[0]]).is_ok());
     has_begun.recv().unwrap();
+    // The hang must show without further work, because a node that seems slow gets none.
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while gpu.failure_reason().is_none() {
+        assert!(std::time::Instant::now() < deadline, "the hang was not noticed");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
     assert!(second.run(&[&[0]]).is_ok() && second.is_fallback());
     drop(release);
     assert!(stuck.join().unwrap() && second.run(&[&[0]]).is_ok() && !second.is_fallback());
