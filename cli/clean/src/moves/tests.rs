@@ -1,6 +1,4 @@
-use std::fs::Permissions;
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::time::{Duration, UNIX_EPOCH};
+use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::fixture::Fixture;
@@ -26,6 +24,10 @@ fn moved() -> (Fixture, Move) {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_move_between_file_systems_preserves_all_metadata_or_fails() {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt;
+    use std::time::{Duration, UNIX_EPOCH};
+
     let fixture = Fixture::new(&[]);
     let other_disk = Fixture::in_folder(Path::new("/dev/shm"));
     let planned = plan_move(&fixture, other_disk.path("a.jpg"));
