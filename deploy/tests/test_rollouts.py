@@ -219,6 +219,19 @@ def test_a_cluster_that_is_down_is_not_mistaken_for_a_failed_install(empty):
     assert empty.jobs_run == ["drain"] and len(empty.pods()) == 5
 
 
+@pytest.mark.parametrize("mode", ["drain", "reject"])
+def test_a_cluster_that_formed_after_its_install_failed_keeps_its_pods(empty, mode):
+    empty.machines = 4
+    assert not empty.upgrade(f"shard.scaleDown={mode},shard.replicas=5")
+    empty.machines = 5
+    empty.settle()
+    assert empty.formed
+    empty.crashes = lambda ordinal, image: True
+    empty.settle()
+    assert not empty.upgrade(f"shard.scaleDown={mode},shard.replicas=3")
+    assert "reset" not in empty.jobs_run and len(empty.pods()) == 5
+
+
 def test_a_cluster_that_forms_during_the_repair_is_not_reset(empty):
     empty.machines = 2
     assert not empty.upgrade()

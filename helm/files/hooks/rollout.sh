@@ -63,7 +63,10 @@ read_state() {
 # Logs which pods are not ready, whenever that changes.
 report() {
     message=$(jq -r '.pods | "outdated: \(map(select(.outdated).name)), "
-        + "not ready: \(map(select(.ready | not).name))"' state)
+        + "not ready: \(map(select(.ready | not).name))"
+        + if map(select(.outdated and .running and (.ready | not))) | length > 1 then
+            "; pods that run may still vote, so delete them yourself if only the new values can repair them"
+        else "" end' state)
     [ "$message" = "${reported:-}" ] || echo "$message"
     reported=$message
 }

@@ -65,6 +65,17 @@ StatefulSet's volumes, and the nodes of a cluster that has not formed can neithe
 {{- $resized := ne $mib (include "omma.mebibytes" $shard.persistence.size) -}}
 {{- $resets = or $resets $resized (ne (.spec.storageClassName | default "") $shard.persistence.storageClass) -}}
 {{- end -}}
+{{- /*
+A cluster can form after its install has timed out, so removing pods needs proof that it has not: forming takes all
+pods, and one has never had a volume.
+*/ -}}
+{{- if lt (int $shard.replicas) (int $statefulSet.spec.replicas) -}}
+{{- $resets = false -}}
+{{- range include "omma.shardPodNames" (dict "root" . "replicas" $statefulSet.spec.replicas "prefix" "data-") | fromJsonArray -}}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace . -}}
+{{- $resets = or $resets (not (dig "spec" "volumeName" "" $claim)) -}}
+{{- end -}}
+{{- end -}}
 {{- /* Only Helm's history tells a cluster that has not formed from one that is down. */ -}}
 {{- range untilStep 1 (int .Release.Revision) 1 -}}
 {{- if $resets -}}
