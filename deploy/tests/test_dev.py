@@ -15,6 +15,8 @@ state=${0%/*}
 case "${0##*/} $*" in
     "docker info") [ ! -e "$state/no-docker" ] ;;
     *" image inspect "*) cat "$state/image-id" ;;
+    *" save "*) echo "$2" >> "$state/loaded" ;;
+    *" exec "*) cat "$state/loaded" 2> /dev/null ;;
     *" port "*/tcp) sed -n "s/.*containerPort: ${3%/tcp}, hostPort: \([0-9]*\).*/127.0.0.1:\1/p" "$state/cluster" ;;
     "kind get clusters") [ ! -e "$state/cluster" ] || echo omma-dev ;;
     "kind create "*) cat > "$state/cluster" ;;
@@ -59,7 +61,7 @@ def test_a_later_run_keeps_the_cluster_and_replaces_pods_only_for_new_images(dev
 
     assert "kind create" in first and "kind create" not in unchanged + changed and "kind delete" not in unchanged + changed
     assert installed_tag(first) == installed_tag(unchanged) != installed_tag(changed)
-    assert f"save docker.io/library/omma-shard:{installed_tag(changed)}" in changed
+    assert f"save docker.io/library/omma-shard:{installed_tag(changed)}" in changed and " save " not in unchanged
 
 
 def test_the_printed_ports_lead_to_the_coordinators_and_only_from_localhost(dev, tmp_path):
