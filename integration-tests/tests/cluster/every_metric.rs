@@ -342,12 +342,15 @@ async fn diverge_follower(cluster: &Cluster) -> Result<()> {
 async fn every_documented_metric_becomes_positive() -> Result<()> {
     let options = ClusterOptions {
         groups: GROUPS,
+        // The shard nodes want a GPU that cannot be opened, which triggers `omma_model_cpu_fallback`.
+        environment: vec![("OMMA_SIMULATED_GPU".to_owned(), "0,opening".to_owned())],
         ..ClusterOptions::named("every_metric")
     };
     let options = options
         .secured()
         .flags(&["--metrics-names=everyone"])
         .shard_flags(FLAGS)
+        .shard_flags(&["--device", "auto"])
         // Nothing listens on this port, which triggers `omma_oidc_issuer_unavailable`.
         .coordinator_flags(&["--jwt-issuer=http://127.0.0.1:1", "--jwt-audience=omma"])
         .coordinator_flags(&["--max-requests", "15", "--slow-query-ms", "0"]);
