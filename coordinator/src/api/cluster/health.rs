@@ -4,11 +4,13 @@
 mod group;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{ClusterHealth, HealthState, NodeState};
 use omma_proto_internal::v1::Node;
+use tokio::time::Instant;
 
 use self::group::GroupFault;
 pub(super) use self::group::GroupHealth;
@@ -17,12 +19,37 @@ use super::status::NodeStatuses;
 /// The maximum number of groups or nodes that one message names.
 const MAX_LISTED_NAMES: usize = 8;
 
-/// Assesses the cluster, given the `responses` of its reachable nodes.
-pub(super) fn assess(map: &ClusterMap, responses: &NodeStatuses) -> ClusterHealth {
-    let groups: Vec<_> = std::iter::once(METADATA_GROUP)
+/// How long a group that has a quorum may be without a leader before it counts as unavailable.
+const LEADER_WAIT: Duration = Duration::from_secs(1);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Calls `fetch` until no group is between two leaders, for at most [`LEADER_WAIT`]. Leadership moves whenever a node
+/// stops or returns, and requests only wait for that.
+pub(super) async fn settled_statuses<F>(map: &ClusterMap, fetch: impl Fn() -> F) -> NodeStatuses
+where
+    F: Future<Output = NodeStatuses>,
+{
+    let deadline = Instant::now() + LEADER_WAIT;
+    loop {
+        let responses = fetch().await;
+        let awaits_leader = |group: &GroupHealth| group.fault == Some(GroupFault::NoLeader);
+        if !assess_groups(map, &responses).iter().any(awaits_leader) || Instant::now() >= deadline {
+            return responses;
+        }
+        tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+    }
+}
+
+fn assess_groups(map: &ClusterMap, responses: &NodeStatuses) -> Vec<GroupHealth> {
+    std::iter::once(METADATA_GROUP)
         .chain(map.groups.keys().copied())
         .map(|id| GroupHealth::new(map, responses, id))
-        .collect();
+        .collect()
+}
+
+/// Assesses the cluster, given the `responses` of its reachable nodes.
+pub(super) fn assess(map: &ClusterMap, responses: &NodeStatuses) -> ClusterHealth {
+    let groups = assess_groups(map, responses);
     let (missing_nodes, missing_idle_nodes): (Vec<_>, Vec<_>) = map
         .nodes
         .values()

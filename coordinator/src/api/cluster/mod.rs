@@ -19,7 +19,8 @@ pub(crate) async fn cluster_status(
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
     let collection_uid = None; // The status is not about one particular collection.
-    let responses = status::fetch_node_statuses(context.cluster(), &map, collection_uid).await;
+    let fetch = || status::fetch_node_statuses(context.cluster(), &map, collection_uid);
+    let responses = health::settled_statuses(&map, fetch).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,

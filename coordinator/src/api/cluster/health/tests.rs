@@ -111,6 +111,25 @@ fn a_partition_is_not_reported_as_a_lost_quorum() {
     assert_eq!(assess(&map, &NodeStatuses::new()).state(), HealthState::Unavailable);
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_a_lasting_lack_of_a_leader_is_an_outage() {
+    let (map, healthy) = cluster(&[""; 3]);
+    let mut leaderless = healthy.clone();
+    leaderless.insert(1, response(false));
+    let no_quorum = NodeStatuses::from([(2, response(false))]);
+
+    for (faulty, lasts, state, waited) in [
+        (&leaderless, LEADER_WAIT / 2, HealthState::Healthy, LEADER_WAIT / 2),
+        (&leaderless, LEADER_WAIT * 2, HealthState::Unavailable, LEADER_WAIT),
+        (&no_quorum, LEADER_WAIT / 2, HealthState::Unavailable, Duration::ZERO),
+    ] {
+        let start = Instant::now();
+        let fetch = || std::future::ready(if start.elapsed() < lasts { faulty } else { &healthy }.clone());
+        let responses = settled_statuses(&map, fetch).await;
+        assert_eq!((assess(&map, &responses).state(), start.elapsed()), (state, waited));
+    }
+}
+
 #[test]
 fn a_recovered_group_is_degraded_until_it_has_all_replicas() {
     let (map, _) = cluster(&[""; 3]);
