@@ -232,6 +232,12 @@ def test_a_cluster_that_formed_after_its_install_failed_keeps_its_pods(empty, mo
     assert "reset" not in empty.jobs_run and len(empty.pods()) == 5
 
 
+def test_a_failed_install_whose_pods_all_have_volumes_shrinks_when_told_to(empty):
+    empty.machines = 5
+    assert not empty.upgrade("shard.replicas=5,image.shard=nowhere")
+    assert empty.upgrade("shard.replicas=3,shard.scaleDown=unsafe") and empty.is_healthy() and len(empty.pods()) == 3
+
+
 def test_a_cluster_that_forms_during_the_repair_is_not_reset(empty):
     empty.machines = 2
     assert not empty.upgrade()
