@@ -24,16 +24,17 @@ const LEADER_WAIT: Duration = Duration::from_secs(1);
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Calls `fetch` until no group is between two leaders, for at most [`LEADER_WAIT`]. Leadership moves whenever a node
-/// stops or returns, and requests only wait for that.
-pub(super) async fn settled_statuses<F>(map: &ClusterMap, fetch: impl Fn() -> F) -> NodeStatuses
+/// stops or returns, and requests only wait for that. `time_left` is the caller's, who must still get an answer.
+pub(super) async fn settled_statuses<F>(map: &ClusterMap, time_left: Duration, fetch: impl Fn() -> F) -> NodeStatuses
 where
     F: Future<Output = NodeStatuses>,
 {
-    let deadline = Instant::now() + LEADER_WAIT;
+    let deadline = Instant::now() + LEADER_WAIT.min(time_left / 2);
     loop {
         let responses = fetch().await;
         let awaits_leader = |group: &GroupHealth| group.fault == Some(GroupFault::NoLeader);
-        if !assess_groups(map, &responses).iter().any(awaits_leader) || Instant::now() >= deadline {
+        let is_last_poll = Instant::now() + LEADER_POLL_INTERVAL > deadline;
+        if is_last_poll || !assess_groups(map, &responses).iter().any(awaits_leader) {
             return responses;
         }
         tokio::time::sleep(LEADER_POLL_INTERVAL).await;

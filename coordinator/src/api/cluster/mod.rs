@@ -20,7 +20,7 @@ pub(crate) async fn cluster_status(
     let map = context.cluster().map().await?;
     let collection_uid = None; // The status is not about one particular collection.
     let fetch = || status::fetch_node_statuses(context.cluster(), &map, collection_uid);
-    let responses = health::settled_statuses(&map, fetch).await;
+    let responses = health::settled_statuses(&map, context.deadline.remaining(), fetch).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,

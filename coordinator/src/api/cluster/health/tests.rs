@@ -125,8 +125,19 @@ async fn only_a_lasting_lack_of_a_leader_is_an_outage() {
     ] {
         let start = Instant::now();
         let fetch = || std::future::ready(if start.elapsed() < lasts { faulty } else { &healthy }.clone());
-        let responses = settled_statuses(&map, fetch).await;
+        let responses = settled_statuses(&map, Duration::MAX, fetch).await;
         assert_eq!((assess(&map, &responses).state(), start.elapsed()), (state, waited));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_a_leader_ends_before_the_callers_deadline() {
+    let (map, mut leaderless) = cluster(&[""; 3]);
+    leaderless.insert(1, response(false));
+    for time_left in [50, 100, 500, 1000].map(Duration::from_millis) {
+        let start = Instant::now();
+        settled_statuses(&map, time_left, || std::future::ready(leaderless.clone())).await;
+        assert!(start.elapsed() <= time_left / 2, "{time_left:?}");
     }
 }
 
