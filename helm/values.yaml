@@ -29,11 +29,12 @@ image:
   # Name of the CLI image.
   cli: omma-cli
 
-# Settings that are fixed when the cluster is formed. Later changes have no effect on an existing cluster.
+# The layout of the data.
 cluster:
   # Replication factor of each shard group. It is odd, because one more replica would tolerate no additional failure.
+  # If an upgrade changes it, the cluster adds or removes replicas in the background.
   replication: 3  # @schema {enum: [1, 3, 5]}
-  # Number of shard groups. With a multiple of shard.replicas, every node can lead the same number of groups.
+  # Number of shard groups of a new cluster. With a multiple of shard.replicas, every node can lead the same number.
   groups: 3  # @schema {minimum: 1, maximum: 4096}
 
 # Address on which the servers listen. Use "[::]" in IPv6 clusters.
@@ -209,6 +210,40 @@ shard:
   # Total shutdown time in seconds: preStopSeconds, leadership transfer, in-flight requests and the final flush.
   terminationGracePeriodSeconds: 60  # @schema {minimum: 20}
 
+# A pool of read replicas, which hold a copy of all data and serve searches, but never vote. They have the settings of
+# the shard nodes, except for those below, and use no GPU. Suitable for spot instances.
+readReplicas:
+  # Creates the pool.
+  enabled: false
+  # Number of pods, unless autoscaling is on.
+  replicas: 2  # @schema {minimum: 0, maximum: 100}
+  # HorizontalPodAutoscaler based on CPU utilization.
+  autoscaling:
+    # Enables autoscaling.
+    enabled: false
+    # Minimum number of pods.
+    minReplicas: 1  # @schema {minimum: 1, maximum: 100}
+    # Maximum number of pods.
+    maxReplicas: 6  # @schema {minimum: 1, maximum: 100}
+    # Target CPU utilization, as a percentage of the CPU request.
+    targetCPUPercent: 70  # @schema {minimum: 1, maximum: 100}
+  # Overrides of shard.resources. A read replica needs the memory for all shard groups.
+  resources: {}
+  # Overrides of size and storageClass in shard.persistence. A pod's volume is deleted with the pod.
+  persistence: {}
+  # Priority class of the pods.
+  priorityClassName: ""
+  # Additional pod labels.
+  podLabels: {}
+  # Additional pod annotations.
+  podAnnotations: {}
+  # Node selector.
+  nodeSelector: {}
+  # Tolerations.
+  tolerations: []
+  # Affinity rules, in addition to a preference for different machines.
+  affinity: {}
+
 # A pool of stateless encoder nodes, which run models for all shard nodes. Suitable for spot instances.
 encoders:
   # Creates the pool.
@@ -326,7 +361,8 @@ tls:
     public: ""
     # Client certificate of the coordinators. Its names must include the URI omma://coordinator.
     coordinator: ""
-    # Certificate of the shard nodes. Its names must include the URI omma://shard and the names of the pods.
+    # Certificate of the shard nodes. Its names must include the URI omma://shard and the names of the pods,
+    # including those of read replicas.
     shard: ""
     # Certificate of the encoders, if they are enabled. Its names must include the URI omma://encoder.
     encoder: ""

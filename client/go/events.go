@@ -39,6 +39,9 @@ type Subscription struct {
 	// ReportRemovals makes it a change feed, which also emits an event when a matching image is deleted, expires or
 	// stops matching. Without a query or a filter, all images then match.
 	ReportRemovals bool
+	// OncePerFile emits one event for each matching file, even if it is a video or document, and none if it is updated
+	// or renamed.
+	OncePerFile bool
 }
 
 // Subscribe creates a subscription, or fails with [ErrSubscriptionExists]. From then on, each write that creates or
@@ -59,6 +62,7 @@ func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
 		MinScore:       s.MinScore,
 		MinRelevance:   s.MinRelevance,
 		ReportRemovals: s.ReportRemovals,
+		OncePerFile:    s.OncePerFile,
 	}
 	if s.Retention != 0 {
 		request.Retention = durationpb.New(s.Retention)

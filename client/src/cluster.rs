@@ -6,7 +6,8 @@
 use omma_proto::v1::{
     DrainNodeRequest, EraseDeletedDataRequest, GetClusterStatusRequest, GetClusterStatusResponse, GetErasureRequest,
     GetErasureResponse, ListMovesRequest, Move, PauseMovesRequest, RecoverClusterRequest, RecoverClusterResponse,
-    RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest, SlotMove, UndrainNodeRequest,
+    RemoveNodeRequest, ResumeMovesRequest, SetGroupCountRequest, SetReplicationFactorRequest, SlotMove,
+    UndrainNodeRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -98,6 +99,20 @@ impl Omma {
         };
         let send = |request| async move { self.cluster_service().set_group_count(request).await };
         self.call("SetGroupCount", request, send).await.map(drop)
+    }
+
+    /// Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background;
+    /// [`Omma::status`] and [`Omma::list_replica_moves`] show the progress.
+    ///
+    /// # Errors
+    /// Fails with `FailedPrecondition` if the cluster has too few nodes.
+    pub async fn set_replication_factor(&self, replication_factor: u32) -> Result<(), ClientError> {
+        let request = SetReplicationFactorRequest {
+            replication_factor,
+            request_id: new_request_id(),
+        };
+        let send = |request| async move { self.cluster_service().set_replication_factor(request).await };
+        self.call("SetReplicationFactor", request, send).await.map(drop)
     }
 
     /// Forms new quorums from the surviving replicas, after a group has permanently lost most of its nodes.

@@ -136,9 +136,52 @@ pub fn video_of(id: &str) -> Option<&str> {
     parse_frame_id(id).map(|(video, _)| video)
 }
 
-/// Whether two IDs name frames of the same video.
-pub fn are_frames_of_one_video(a: &str, b: &str) -> bool {
-    video_of(a).is_some_and(|video| video_of(b) == Some(video))
+/// Separates a video's ID from the number of a further video track, as in `drive.mp4#track=2`.
+pub const TRACK_SEPARATOR: &str = "#track=";
+/// Separates a file's ID from a page number, as in PDF URLs. The first page has the ID of the file.
+pub const PAGE_SEPARATOR: &str = "#page=";
+
+/// Where a frame or page is in its file. Positions sort in the order of playing or reading.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartPosition {
+    /// The video track, counted from 0.
+    pub track: u8,
+    /// The time of a frame in tenths of a second, or the number of a page counted from 0.
+    pub offset: u64,
+}
+
+/// Splits the ID of a video into the ID of its file and its track, counted from 0.
+pub fn split_video_id(video: &str) -> (&str, u8) {
+    match video.rsplit_once(TRACK_SEPARATOR) {
+        Some((file, number)) if let [digit @ b'2'..=b'9'] = number.as_bytes() => (file, digit - b'1'),
+        _ => (video, 0),
+    }
+}
+
+/// Splits the ID of a frame or page into the ID of its file and its position. Any other ID is the start of its own file.
+pub fn split_part_id(id: &str) -> (&str, PartPosition) {
+    if let Some((video, second)) = parse_frame_id(id) {
+        let (file, track) = split_video_id(video);
+        let offset = (second * 10.0).round() as u64;
+        return (file, PartPosition { track, offset });
+    }
+
+    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    match id.rsplit_once(PAGE_SEPARATOR) {
+        Some((file, page))
+            if is_number(page)
+                && let Ok(page) = page.parse::<u64>() =>
+        {
+            let offset = page.saturating_sub(1);
+            (file, PartPosition { track: 0, offset })
+        }
+        _ => (id, PartPosition::default()),
+    }
+}
+
+/// Returns the ID of the video or document that the image `id` is a frame or page of, or else `id` itself.
+pub fn file_of(id: &str) -> &str {
+    split_part_id(id).0
 }
 
 #[cfg(test)]
@@ -160,6 +203,22 @@ mod tests {
                 matches!(check_image_id(invalid), Err(InvalidName::Character { .. })),
                 "{invalid:?}"
             );
+        }
+    }
+
+    #[test]
+    fn frames_and_pages_name_their_file_and_position() {
+        for (id, file, track, offset) in [
+            ("a.mp4#t=12.3", "a.mp4", 0, 123),
+            ("a.mp4#track=2#t=0.1", "a.mp4", 1, 1),
+            ("a.mp4#track=1#t=0.0", "a.mp4#track=1", 0, 0),
+            ("a.pdf", "a.pdf", 0, 0),
+            ("a.zip#b.pdf#page=10", "a.zip#b.pdf", 0, 9),
+        ] {
+            assert_eq!(split_part_id(id), (file, PartPosition { track, offset }), "{id}");
+        }
+        for id in ["a#page=", "a#page=+2", "a#page=2.jpg", "a#t=2", "a#track=2"] {
+            assert_eq!(file_of(id), id);
         }
     }
 

@@ -76,11 +76,11 @@ impl HealthSource for Coordinator {
         }
 
         scrape_collections(out, &map, &self.event_poll.reader_counts());
-        for (id, node) in &map.nodes {
+        for node in map.nodes_and_read_replicas() {
             let Ok(client) = self.cluster.nodes.get(&node.address) else {
                 continue;
             };
-            let peer = id.to_string();
+            let peer = node.node_id.to_string();
             let (requests, failures) = client.request_and_failure_counts();
             let labels = [("peer", &*peer)];
             let help = "Requests in flight to a shard node.";

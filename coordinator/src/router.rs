@@ -1,4 +1,4 @@
-//! Routes reads to shard groups: to the leader, or to any replica if the consistency level allows it.
+//! Routes reads to the replicas of shard groups.
 //!
 //! Each image ID hashes to a slot, and each slot is owned by one shard group. Resharding moves slots between groups,
 //! so this module also retries reads and writes whose slots have moved.
@@ -12,14 +12,17 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::cluster_map::{ClusterMap, Collection};
 use omma_nodes::error::{SLOTS_MOVED_KEY, is_transient};
 use omma_nodes::node_client::{NodeClient, NodeRequest, RequestKind};
 use omma_nodes::scatter::coverage::fan_out_timeout;
+use omma_nodes::scatter::fresh_reads::send_fresh_read;
 use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_nodes::scatter::replica::send_to_replica;
 use omma_nodes::scatter::retry_budget::RetryBudget;
-use omma_proto_internal::v1::{CountGroupRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest};
+use omma_proto_internal::v1::{
+    CountGroupRequest, GetFilePartsRequest, GetKeptCopiesRequest, Group, ListGroupRequest, SearchGroupRequest,
+};
 
 use crate::access::Restrict;
 use crate::context::Context;
@@ -47,10 +50,13 @@ pub fn to_outcome_unknown(error: ApiError) -> ApiError {
 
 /// A read that is sent to all shard groups. Each group reads only the slots that the request lists.
 pub(crate) trait ScatterRequest: NodeRequest + Restrict {
+    /// Whether the RPC has a form for several groups of a node.
+    const IS_BATCHED: bool = false;
+
     /// Returns a copy of the request that is addressed to `group`.
     fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self;
 
-    /// Sends one request to `node` for all of `groups`, if the RPC supports that. Groups without a response in the
+    /// Sends one request to `node` for all of `groups`, if [`Self::IS_BATCHED`]. Groups without a response in the
     /// result must be queried separately.
     fn send_batched(
         &self,
@@ -84,7 +90,9 @@ macro_rules! scatter_requests {
     };
 }
 
-scatter_requests!(ListGroupRequest, CountGroupRequest, GetKeptCopiesRequest, SearchGroupRequest {
+scatter_requests!(ListGroupRequest, CountGroupRequest, GetFilePartsRequest, GetKeptCopiesRequest, SearchGroupRequest {
+    const IS_BATCHED: bool = true;
+
     async fn send_batched(
         &self,
         reader: GroupReader<'_>,
@@ -109,10 +117,11 @@ pub(crate) struct GroupReader<'a> {
 }
 
 impl GroupReader<'_> {
-    /// Sends `request` to one group: to its leader, or to any replica if the consistency level allows it.
+    /// Sends `request` to one group. A linearizable read goes to `replica` if there is one, and otherwise to the leader.
     pub(crate) async fn send_to_group<R: NodeRequest + Restrict>(
         self,
         group: GroupId,
+        replica: Option<&NodeClient>,
         budget: RetryBudget,
         mut request: R,
     ) -> Result<R::Response, ApiError> {
@@ -121,8 +130,8 @@ impl GroupReader<'_> {
             .restrict_read(self.collection.schema(), &mut request);
 
         let coordinator = &self.context.coordinator;
-        let response = if self.read_consistency.needs_leader() {
-            send_to_leader(&coordinator.cluster, group, budget.deadline, request).await?
+        let response = if self.read_consistency.is_linearizable() {
+            send_fresh_read(&coordinator.cluster, replica, group, budget.deadline, request).await?
         } else {
             let hedge = if R::KIND == RequestKind::Lookup {
                 &coordinator.lookup_hedge
@@ -213,13 +222,13 @@ impl GroupReader<'_> {
         groups: Vec<(&Group, RetryBudget)>,
         request: &R,
     ) -> Result<GroupResults<R::Response>, ApiError> {
-        let mut batched_responses = match node {
-            Some(node) if groups.len() > 1 => {
-                let groups: Vec<_> = groups.iter().map(|(group, _)| *group).collect();
-                request.send_batched(self, map, &node, &groups).await
-            }
-            _ => BTreeMap::new(),
-        };
+        let mut replica = node.as_deref();
+        let mut batched_responses = BTreeMap::new();
+        if let Some(node) = replica.filter(|_| R::IS_BATCHED && groups.len() > 1) {
+            let groups: Vec<_> = groups.iter().map(|(group, _)| *group).collect();
+            batched_responses = request.send_batched(self, map, node, &groups).await;
+            replica = None;
+        }
 
         let mut results = Vec::new();
         let mut pending_reads = Vec::new();
@@ -229,7 +238,7 @@ impl GroupReader<'_> {
                 continue;
             }
             pending_reads.push(async move {
-                let read = self.send_to_group(group.group_id, budget, request.for_group(&self, group));
+                let read = self.send_to_group(group.group_id, replica, budget, request.for_group(&self, group));
                 let result = self.context.deadline.run("the request to a shard group", read).await;
                 match result.flatten() {
                     Err(error) if error.reason == Reason::SlotsMoved => Err(error),

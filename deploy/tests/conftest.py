@@ -90,6 +90,7 @@ ENCODER_POOL = SCRAPED | {
     "encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}},
     "monitoring": {"serviceMonitor": {"enabled": True}},
 }
+READ_POOL = {"readReplicas": {"enabled": True, "autoscaling": {"enabled": True}}}
 PLAINTEXT = {"tls": {"enabled": False}, "auth": {"enabled": False}}
 EXISTING_SECRETS = {
     "tls": {"source": "existing", "existing": {"public": "a", "coordinator": "b", "shard": "c"}},
@@ -149,6 +150,7 @@ MATRIX = {
     "cert-manager, own issuer": {"tls": {"source": "certManager", "certManager": {"issuer": "x", "kind": "ClusterIssuer"}}},
     "gpu": GPU,
     "encoders": ENCODER_POOL,
+    "read replicas": READ_POOL | CONNECTED,
     "monitored": MONITORED,
     "exposed and connected": EXPOSED | CONNECTED,
     "five replicas": {"cluster": {"replication": 5, "groups": 10}, "shard": {"replicas": 5}},

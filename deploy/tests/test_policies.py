@@ -144,7 +144,7 @@ def is_active(policy: dict, pod_owner: dict) -> bool:
 
 def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
     policies = [obj for obj in objects if obj["kind"] == "NetworkPolicy"]
-    required_ports = dict.fromkeys(["coordinator", "shard", "encoder"], 7701)
+    required_ports = dict.fromkeys(["coordinator", "shard", "read-replica", "encoder"], 7701)
     required_ports |= dict.fromkeys(["credentials", "rollout", "ready"], 6443)
     required_ports |= dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
     for owner in (obj for obj in objects if pod_template(obj) and policies):
@@ -168,7 +168,7 @@ def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
 
 def test_only_servers_can_be_reached(objects):
     for policy in (obj for obj in objects if obj["kind"] == "NetworkPolicy"):
-        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard", "encoder"):
+        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard", "read-replica", "encoder"):
             assert "ingress" not in policy["spec"], policy["metadata"]["name"]
 
 

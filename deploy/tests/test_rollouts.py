@@ -65,7 +65,7 @@ class Cluster:
             self.jobs_run.append(name)
             if name == "ready":
                 self.settle()
-            succeeded = self.has_quorum() if name in ("drain", "undrain") else self.run(obj)
+            succeeded = self.has_quorum() if name in ("drain", "undrain", "replicate") else self.run(obj)
             obj["status"] = {"conditions": [{"type": "Complete" if succeeded else "Failed", "status": "True"}]}
 
     def run(self, owner: dict) -> bool:

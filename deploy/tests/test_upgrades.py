@@ -17,12 +17,18 @@ FAKE_OMMA = r"""#!/usr/bin/env python3
 import json, os, pathlib, sys
 nodes, interrupt_drains = pathlib.Path(os.environ["NODES"]), os.environ.get("INTERRUPT_DRAINS")
 states = json.loads(nodes.read_text())
+factor = nodes.with_name("factor")
 address = lambda n: f"omma-shard-{n}.omma-shard-peers.search.svc:7701"
 if os.environ.get("DOWN"):
     sys.exit(3)
 elif "status" in sys.argv:
-    print(json.dumps({"nodes": [{"address": address(n), "state": state} for n, state in states.items()]}))
+    listed = [{"address": address(n), "state": state} for n, state in states.items()]
+    print(json.dumps({"nodes": listed, "replication_factor": int(factor.read_text())}))
+elif "replication" in sys.argv:
+    assert int(sys.argv[3]) <= list(states.values()).count("active")
+    factor.write_text(sys.argv[3])
 else:
+    assert sys.argv[2] != "drain" or int(factor.read_text()) < sum(state != "drained" for state in states.values())
     [ordinal] = [n for n in states if address(n) == sys.argv[3]]
     states[ordinal] = {"undrain": "active", "drain": "draining" if interrupt_drains else "drained"}[sys.argv[2]]
     nodes.write_text(json.dumps(states))
@@ -39,6 +45,8 @@ class Cluster:
         self.api = api
         self.nodes = folder / "nodes.json"
         self.nodes.write_text("{}")
+        self.factor = folder / "factor"
+        self.factor.write_text("3")
         (folder / "omma").write_text(FAKE_OMMA)
         (folder / "omma").chmod(0o755)
         self.interrupt_drains = False
@@ -70,13 +78,15 @@ class Cluster:
             environment["PEERS"] = self.api.get("ConfigMap", "omma-shard-peers")["data"]["peers"]
         drain_state = self.api.get("ConfigMap", "omma-drained")
         if "STATE_FILE" in environment:
+            key = pathlib.Path(environment["STATE_FILE"]).name
             environment["STATE_FILE"] = str(self.folder / "drain-state")
             (self.folder / "drain-state").unlink(missing_ok=True)
             if drain_state:
-                (self.folder / "drain-state").write_text(drain_state["data"]["from"])
+                (self.folder / "drain-state").write_text(drain_state["data"][key])
         script = self.api.get("ConfigMap", job["metadata"]["name"])["data"]["scale.sh"]
         environment |= {"PATH": f"{self.folder}:{os.environ['PATH']}", "WORK": str(self.folder), "NODES": str(self.nodes)}
         environment |= {"INTERRUPT_DRAINS": "yes"} if self.interrupt_drains else {}
+        environment |= {"PAUSE": "0"}
         environment |= {"DOWN": "yes"} if self.is_down else {}
         return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, timeout=60).returncode == 0
 
@@ -153,7 +163,7 @@ def test_automatic_rollbacks_undo_the_drain(cluster, fault):
     cluster.scale_to(5)
     vars(cluster).update(fault)
     cluster.scale_to(3, "--rollback-on-failure", "--timeout", "20s", fails=True)
-    assert cluster.jobs_run == ["drain", "drain", "undrain"] and cluster.drained() == []
+    assert cluster.jobs_run == ["drain", "drain", "undrain", "replicate"] and cluster.drained() == []
 
 
 def test_manually_drained_nodes_stay_drained(cluster):
@@ -184,6 +194,55 @@ def test_a_cluster_that_is_down_can_roll_back_unless_that_removes_pods(cluster):
     cluster.is_down = True
     cluster.helm("rollback", "omma", "2")
     cluster.helm("rollback", "omma", "1", fails=True)
+
+
+FIVE_REPLICAS = ("--set", "cluster.replication=5")
+
+
+def test_the_replication_factor_follows_its_value_up_and_down(cluster):
+    cluster.scale_to(3)
+    cluster.scale_to(5, *FIVE_REPLICAS)
+    assert cluster.factor.read_text() == "5"
+    cluster.scale_to(5, *FIVE_REPLICAS)
+    assert cluster.jobs_run == []
+    cluster.scale_to(3)
+    assert cluster.factor.read_text() == "3" and cluster.drained() == [3, 4]
+    cluster.helm("rollback", "omma", "2")
+    assert cluster.factor.read_text() == "5" and cluster.drained() == []
+    cluster.helm("rollback", "omma", "1")
+    assert cluster.factor.read_text() == "3" and cluster.drained() == [3, 4]
+
+
+def test_more_pods_may_be_evicted_only_after_the_replication_factor_was_raised(cluster):
+    two_evictions = ("--set", "shard.podDisruptionBudget.maxUnavailable=2")
+    cluster.scale_to(5)
+    assert "only 3 replicas" in cluster.scale_to(5, *FIVE_REPLICAS, *two_evictions, fails=True)
+    cluster.scale_to(5, *FIVE_REPLICAS)
+    cluster.scale_to(5, *FIVE_REPLICAS, *two_evictions)
+
+
+def test_a_replication_factor_that_was_set_by_hand_stays(cluster):
+    cluster.scale_to(7)
+    cluster.factor.write_text("5")
+    cluster.scale_to(6)
+    cluster.helm("rollback", "omma", "1")
+    assert cluster.factor.read_text() == "5"
+
+
+def test_a_failed_change_of_the_replication_factor_is_repeated_or_undone(cluster):
+    cluster.scale_to(5)
+    cluster.is_down = True
+    cluster.scale_to(5, *FIVE_REPLICAS, fails=True)
+    cluster.is_down = False
+    cluster.scale_to(5, *FIVE_REPLICAS)
+    assert cluster.factor.read_text() == "5"
+
+    cluster.interrupt_drains = True
+    cluster.scale_to(3, fails=True)
+    assert cluster.factor.read_text() == "3"
+    cluster.interrupt_drains = False
+    cluster.scale_to(5, *FIVE_REPLICAS)
+    assert cluster.factor.read_text() == "5" and cluster.drained() == []
 
 
 def test_larger_disks_need_a_new_statefulset(cluster):

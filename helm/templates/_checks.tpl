@@ -29,7 +29,7 @@
 {{- $replicas := int $shard.replicas -}}
 {{- $replication := int .Values.cluster.replication -}}
 {{- if lt $replicas $replication -}}
-{{- fail (printf "shard.replicas (%d) is below cluster.replication (%d): each replica of a group needs its own node. Raise shard.replicas, or lower cluster.replication for a new cluster." $replicas $replication) -}}
+{{- fail (printf "shard.replicas (%d) is below cluster.replication (%d): each replica of a group needs its own node. Raise shard.replicas, or lower cluster.replication." $replicas $replication) -}}
 {{- end -}}
 {{- $key := .Values.zoneSpread.topologyKey -}}
 {{- if and .Values.zoneSpread.enabled (not (include "omma.zoneLabel" .)) (not (include "omma.isOverridden" (dict "values" $shard "env" "OMMA_ZONE"))) -}}
@@ -43,11 +43,15 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Validates the PodDisruptionBudgets and the coordinator autoscaling. */}}
+{{/* Validates the PodDisruptionBudgets and the autoscaling. */}}
 {{- define "omma.checkBudgets" -}}
 {{- $shard := .Values.shard.podDisruptionBudget -}}
 {{- $replicas := int .Values.shard.replicas -}}
 {{- $replication := int .Values.cluster.replication -}}
+{{- $applied := include "omma.appliedReplication" . | int -}}
+{{- if and $shard.enabled $applied (lt $applied $replication) (gt (int $shard.maxUnavailable) (max 1 (div $applied 2) | int)) -}}
+{{- fail (printf "Groups have only %d replicas until the new ones are copied. Raise shard.podDisruptionBudget.maxUnavailable in a later upgrade, once `omma cluster replication` shows that they are." $applied) -}}
+{{- end -}}
 {{- if and $shard.enabled (gt $replication 1) (gt (int $shard.maxUnavailable) (div $replication 2 | int)) -}}
 {{- fail (printf "shard.podDisruptionBudget.maxUnavailable (%d) lets a group lose its majority, which stops its writes. At most %d of %d replicas may be unavailable." (int $shard.maxUnavailable) (div $replication 2) $replication) -}}
 {{- end -}}
@@ -60,13 +64,22 @@
 {{- if and $coordinator.podDisruptionBudget.enabled (gt $minReplicas 1) (ge $maxUnavailable $minReplicas) -}}
 {{- fail (printf "coordinator.podDisruptionBudget.maxUnavailable (%d) lets all %d coordinators be unavailable at once, which would take the API offline. At most %d may be unavailable." $maxUnavailable $minReplicas (sub $minReplicas 1)) -}}
 {{- end -}}
-{{- $autoscaling := $coordinator.autoscaling -}}
-{{- if and $autoscaling.enabled (gt (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
-{{- fail (printf "coordinator.autoscaling.minReplicas (%d) is above maxReplicas (%d)." (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
+{{- include "omma.checkAutoscaling" (dict "key" "coordinator" "autoscaling" $coordinator.autoscaling "resources" $coordinator.resources) -}}
+{{- if .Values.readReplicas.enabled -}}
+{{- $resources := (include "omma.readReplicaValues" . | fromJson).resources -}}
+{{- include "omma.checkAutoscaling" (dict "key" "readReplicas" "autoscaling" .Values.readReplicas.autoscaling "resources" $resources) -}}
 {{- end -}}
-{{- $resources := $coordinator.resources | default dict -}}
+{{- end -}}
+
+{{/* Validates a HorizontalPodAutoscaler: (dict "key" "coordinator" "autoscaling" VALUES "resources" VALUES). */}}
+{{- define "omma.checkAutoscaling" -}}
+{{- $autoscaling := .autoscaling -}}
+{{- if and $autoscaling.enabled (gt (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
+{{- fail (printf "%s.autoscaling.minReplicas (%d) is above maxReplicas (%d)." .key (int $autoscaling.minReplicas) (int $autoscaling.maxReplicas)) -}}
+{{- end -}}
+{{- $resources := .resources | default dict -}}
 {{- if and $autoscaling.enabled (not (or (dig "requests" "cpu" "" $resources) (dig "limits" "cpu" "" $resources))) -}}
-{{- fail "coordinator.autoscaling needs a CPU request to measure utilization: set coordinator.resources.requests.cpu." -}}
+{{- fail (printf "%s.autoscaling needs a CPU request to measure utilization: set %s.resources.requests.cpu." .key .key) -}}
 {{- end -}}
 {{- end -}}
 

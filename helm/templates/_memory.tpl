@@ -1,19 +1,21 @@
 {{/* Memory of shard pods. */}}
 
 {{/* The value of --memory-limit-mib: half of the pod's memory limit, because indexes and unindexed images need the
-     rest. Empty if there is no limit, or if the user sets the flag. The downward API only knows the whole limit. */}}
+     rest. Empty if there is no limit, or if the user sets the flag. The downward API only knows the whole limit.
+     Takes (dict "values" .Values.shard). */}}
 {{- define "omma.shardMemoryMib" -}}
-{{- $shard := .Values.shard -}}
+{{- $shard := .values -}}
+{{- $key := $shard.key | default "shard" -}}
 {{- $limit := dig "limits" "memory" "" ($shard.resources | default dict) -}}
 {{- if and $limit (not (include "omma.isOverridden" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib"))) -}}
 {{- $mib := include "omma.mebibytes" $limit | int64 -}}
 {{- if lt $mib 1024 -}}
-{{- fail (printf "shard.resources.limits.memory (%v) is below 1Gi. Half of it is for the index, and half for images, caches and the process, which need at least 512Mi. Raise the limit, or set --memory-limit-mib in shard.extraArgs." $limit) -}}
+{{- fail (printf "%s.resources.limits.memory (%v) is below 1Gi. Half of it is for the index, and half for images, caches and the process, which need at least 512Mi. Raise the limit, or set --memory-limit-mib in shard.extraArgs." $key $limit) -}}
 {{- end -}}
 {{- /* Of this half, 5/8 is for images and 1/16 for responses. The two caches may use 1/6 together. */ -}}
 {{- $cache := int64 $shard.cacheMib -}}
 {{- if gt (mul $cache 24) $mib -}}
-{{- fail (printf "shard.cacheMib (%d, for each cache) leaves too little of shard.resources.limits.memory (%v) for images and the index: at most %d, or 0." $cache $limit (div $mib 24)) -}}
+{{- fail (printf "shard.cacheMib (%d, for each cache) leaves too little of %s.resources.limits.memory (%v) for images and the index: at most %d, or 0." $cache $key $limit (div $mib 24)) -}}
 {{- end -}}
 {{- div $mib 2 -}}
 {{- end -}}

@@ -14,8 +14,9 @@
 {{- define "omma.headless" -}}{{ include "omma.fullname" . }}-headless{{- end -}}
 {{- define "omma.shard" -}}{{ include "omma.fullname" . }}-shard{{- end -}}
 {{- define "omma.encoder" -}}{{ include "omma.fullname" . }}-encoder{{- end -}}
+{{- define "omma.readReplica" -}}{{ include "omma.fullname" . }}-read{{- end -}}
 {{- define "omma.backup" -}}{{ include "omma.fullname" . }}-backup{{- end -}}
-{{/* The headless service that gives each shard pod a DNS name, even before it is ready. */}}
+{{/* The headless service that gives each shard pod and read replica a DNS name, even before it is ready. */}}
 {{- define "omma.peers" -}}{{ include "omma.fullname" . }}-shard-peers{{- end -}}
 
 {{/* Selects the pods of a component: (dict "root" . "component" "shard"). Must never change. */}}

@@ -15,7 +15,10 @@
 - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}, {protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}]
 {{- end -}}
 
-{{/* Egress to DNS and to the pods of a component: (dict "root" . "component" "shard" "ports" (list 7701)). */}}
+{{/* The components that listen on the shard nodes' port, separated by spaces. */}}
+{{- define "omma.shardComponents" -}}shard{{ if .Values.readReplicas.enabled }} read-replica{{ end }}{{- end -}}
+
+{{/* Egress to DNS and to the pods of components, separated by spaces: (dict "root" . "component" "shard" "ports" (list 7701)). */}}
 {{- define "omma.egressTo" -}}
 {{ include "omma.egressToDns" . }}
 - ports:
@@ -23,14 +26,16 @@
     - {protocol: TCP, port: {{ . }}}
     {{- end }}
   to:
+    {{- range splitList " " .component }}
     - podSelector:
         matchLabels:
-          {{- include "omma.selector" . | nindent 10 }}
+          {{- include "omma.selector" (dict "root" $.root "component" .) | nindent 10 }}
+    {{- end }}
 {{- end -}}
 
 {{/* Egress of servers: DNS, shard nodes and the trace collector. */}}
 {{- define "omma.egress" -}}
-{{ include "omma.egressTo" (dict "root" . "component" "shard" "ports" (list 7701)) }}
+{{ include "omma.egressTo" (dict "root" . "component" (include "omma.shardComponents" .) "ports" (list 7701)) }}
 {{- with .Values.telemetry.otlpEndpoint }}
 {{ include "omma.egressToUrl" . }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{/* Labels and annotations of a pod: (dict "root" . "component" "shard" "values" .Values.shard). */}}
 {{- define "omma.podMetadata" -}}
 {{- $labels := include "omma.selector" . | fromYaml -}}
-{{- if has .component (list "coordinator" "shard" "encoder") -}}{{- $_ := set $labels "omma.io/metrics" "true" -}}{{- end -}}
+{{- if has .component (list "coordinator" "shard" "read-replica" "encoder") -}}{{- $_ := set $labels "omma.io/metrics" "true" -}}{{- end -}}
 labels:
   {{- merge $labels (.values.podLabels | default dict) .root.Values.commonLabels | toYaml | nindent 2 }}
 {{- with .values.podAnnotations }}

@@ -16,7 +16,7 @@ TOOLS = Path(sys.executable).parent
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
 # These operations would destroy the state that the others need. schemathesis cannot generate an ingest stream, and
 # an event stream never ends.
-EXCLUDED_OPERATIONS = "DeleteCollection|DeleteImage|SetGroupCount|IngestImages|FollowEvents"
+EXCLUDED_OPERATIONS = "DeleteCollection|DeleteImage|SetGroupCount|SetReplicationFactor|IngestImages|FollowEvents"
 # Use existing names, so that most requests succeed.
 CONFIG = '[parameters]\n"path.collection" = "photos"\n"path.id" = "a.jpg"\n"path.alias" = "live"\n'
 

@@ -58,6 +58,7 @@ pub async fn find_missing(cluster: &Cluster, collection: &str, ids: &[String]) -
         let node_id = metadata
             .nodes
             .iter()
+            .chain(&metadata.read_replicas)
             .find(|n| cluster.shard_address(node).is_ok_and(|a| a == n.address));
         let node_id = node_id
             .with_context(|| format!("shard node {node} is not in the metadata"))?
@@ -68,7 +69,7 @@ pub async fn find_missing(cluster: &Cluster, collection: &str, ids: &[String]) -
                 .iter()
                 .find(|group| group.group_id == group_id)
                 .context("a group vanished")?;
-            if !group.replicas.contains(&node_id) {
+            if !group.replicas.contains(&node_id) && !group.read_replicas.contains(&node_id) {
                 continue;
             }
             let header = header(&metadata, collection, group_id)?;

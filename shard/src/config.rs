@@ -11,7 +11,7 @@ use omma_engine::memory::MemoryMonitor;
 use omma_index::{DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, Quantization};
 use omma_raft::disk_space::DiskSpace;
 use omma_raft::group::RaftTimings;
-use omma_raft::group::timings::DEFAULT_ELECTION_MILLIS;
+use omma_raft::group::timings::{DEFAULT_ELECTION_MILLIS, DEFAULT_SNAPSHOT_MIB_PER_SECOND};
 use omma_server::admin::Probes;
 use omma_server::background::BackgroundBudget;
 use omma_server::rpc::InProcessChannel;
@@ -44,12 +44,17 @@ pub struct ShardArgs {
     /// joins later can use any of them to find the cluster. By default, this node forms a single-node cluster.
     #[arg(long, env = "OMMA_PEERS", value_delimiter = ',', value_name = "HOST:PORT,…")]
     pub peers: Vec<String>,
-    /// Number of shard groups of a new cluster.
-    #[arg(long, env = "OMMA_GROUPS", default_value_t = 3)]
-    pub groups: u32,
-    /// Number of replicas of each shard group in a new cluster.
-    #[arg(long, env = "OMMA_REPLICATION", default_value_t = 3)]
-    pub replication: u32,
+    /// Number of shard groups of a new cluster. Defaults to 3. `omma cluster groups` changes it later.
+    #[arg(long, env = "OMMA_GROUPS")]
+    pub groups: Option<u32>,
+    /// Number of replicas of each shard group in a new cluster. Defaults to 3. `omma cluster replication` changes it
+    /// later.
+    #[arg(long, env = "OMMA_REPLICATION")]
+    pub replication: Option<u32>,
+    /// Join the cluster of --peers as a read replica, which copies all shard groups and serves searches, but never
+    /// votes. When it is stopped, it leaves the cluster and deletes its data.
+    #[arg(long, env = "OMMA_READ_REPLICA", requires_if("true", "peers"))]
+    pub read_replica: bool,
     /// Failure zone of this node. The replicas of each shard group and the voters of the metadata group are spread over
     /// zones.
     #[arg(long, env = "OMMA_ZONE", default_value = "")]
@@ -60,7 +65,8 @@ pub struct ShardArgs {
           value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub election_timeout: u64,
     /// Replace a node that has been offline for this many seconds, if other nodes can take its replicas. 0 disables
-    /// replacement. Must be the same on all nodes.
+    /// replacement. A read replica is removed after this time, or after 30 seconds at most. Must be the same on all
+    /// nodes.
     #[arg(long, env = "OMMA_REPLACE_AFTER", default_value_t = 600, value_name = "SECONDS")]
     pub replace_after: u64,
     /// Remember each write for at least this many seconds, so that a retry with the same request ID is not applied
@@ -87,6 +93,11 @@ pub struct ShardArgs {
     /// 100 MiB per node.
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
+    /// Maximum rate at which this node sends snapshots to new and lagging replicas, in MiB per second for all groups
+    /// together. 0 means no limit.
+    #[arg(long, default_value_t = DEFAULT_SNAPSHOT_MIB_PER_SECOND, value_name = "MIB",
+          value_parser = clap::value_parser!(u64).range(..=1 << 20))]
+    pub snapshot_rate_mib: u64,
     /// Vector precision in HNSW indexes, for collections that do not set one: i16 (2 bytes per dimension, the default)
     /// or i8 (1 byte: less memory, but searches rescore more candidates). Hits are always ranked by the stored
     /// embeddings. Changing it rebuilds the indexes.
@@ -300,6 +311,7 @@ impl ShardArgs {
                 entries_per_flush: self.snapshot_every,
                 retained_entries: self.keep_logs,
                 max_log_bytes: self.keep_logs_mib << 20,
+                snapshot_bytes_per_second: self.snapshot_rate_mib << 20,
                 ..RaftTimings::with_election_timeout(Duration::from_millis(self.election_timeout))
             },
             images: IndexingConfig {
@@ -373,6 +385,12 @@ mod tests {
             (5 << 20, 7 << 20)
         );
         assert!(Cli::try_parse_from(["x", "--data", "d", "--memory-limit-mib", "511"]).is_err());
+    }
+
+    #[test]
+    fn a_read_replica_needs_peers() {
+        assert!(Cli::try_parse_from(["x", "--data", "d", "--read-replica"]).is_err());
+        assert!(config(&["--read-replica", "--peers", "a:1"]).flags.read_replica);
     }
 
     #[test]

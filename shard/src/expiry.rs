@@ -178,7 +178,7 @@ mod tests {
             }),
             ..CollectionEntry::default()
         };
-        let collections = vec![entry(1, ""), entry(2, "until")];
+        let collections = vec![entry(1, ""), entry(2, "until")].into();
         let metadata = Metadata {
             collections,
             ..Metadata::default()

@@ -135,6 +135,11 @@ async fn run_until_shutdown(
 
     probes.mark_stopping();
     background.abort();
+    let mut should_discard_data = false;
+    if failure.is_none() && node.cluster.is_read_replica() {
+        node.cluster.leave().await;
+        should_discard_data = node.cluster.is_data_redundant().await;
+    }
     // Transfer leadership while this node can still reach its peers.
     node.replicas.transfer_leadership().await;
     stop_trigger.fire();
@@ -154,6 +159,13 @@ async fn run_until_shutdown(
     let ((), server_result) = tokio::join!(drain_in_process, drain_connections);
     server.abort();
 
+    if should_discard_data {
+        node.close().await;
+        let result = node.discard_data().await;
+        // Skip the node's destructors, because the files of its stores are gone.
+        std::mem::forget(node);
+        return result;
+    }
     if let Some(error) = failure {
         // A failed store accepts no more writes, and closing it may hang.
         if timeout(DRAIN_TIMEOUT, node.close()).await.is_err() {
@@ -172,6 +184,6 @@ async fn run_until_shutdown(
 
 /// Joins or forms the cluster, then runs all background tasks and jobs. Never returns.
 async fn run_in_background(node: Arc<node::Node>) {
-    cluster::bootstrap::join_or_form(&node.cluster).await;
+    node.join_or_form().await;
     tokio::join!(node.run_background_tasks(), jobs::run_jobs(&node), expiry::run(&node),);
 }

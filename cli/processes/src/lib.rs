@@ -317,7 +317,7 @@ mod tests {
                 shard.shard.replication,
                 shard.telemetry.log.as_str()
             ),
-            (3, 2, "warn")
+            (Some(3), Some(2), "warn")
         );
         assert_eq!(
             (shard.shard.listen.as_str(), shard.shard.data_dir.as_path()),

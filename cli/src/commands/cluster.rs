@@ -4,6 +4,7 @@
 //! replicas between nodes, and slots between shard groups.
 
 mod recover;
+mod replication;
 
 use std::time::Duration;
 
@@ -56,6 +57,8 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Show or set the number of replicas of each shard group, and wait until all groups have that many
+    Replication(replication::ReplicationArgs),
     /// Pause all moves of replicas and slots
     Pause,
     /// Resume moves of replicas and slots
@@ -114,6 +117,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             };
             output.print_result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }
+        ClusterCommand::Replication(args) => replication::run(context, &omma, args).await,
         ClusterCommand::Recover(args) => recover::run(context, &omma, args).await,
         ClusterCommand::Pause => {
             omma.pause_moves().await?;
@@ -208,16 +212,7 @@ async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, Cli
     let moves = moves
         .iter()
         .filter(|replica_move| replica_move.from_node_id == node_id)
-        .map(|replica_move| {
-            let group = format!("group {}", replica_move.group_id);
-            describe_move(
-                &group,
-                &json::enum_name(replica_move.phase()),
-                replica_move.done,
-                replica_move.total,
-                replica_move.remaining.as_ref(),
-            )
-        });
+        .map(describe_replica_move);
     let summary = format!(
         "{} left",
         format_count(node.replica_count.into(), "replica", "replicas")
@@ -262,7 +257,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
     });
 
     let summary = format!(
-        "{} of {groups}",
+        "{}, aiming for {groups}",
         format_count(slot_counts.len() as u64, "shard group", "shard groups")
     );
     Ok(Some(progress_line(summary, moves, status.moves_paused)))
@@ -275,6 +270,16 @@ fn progress_line(summary: String, moves: impl Iterator<Item = String>, paused: b
         parts.push("moves are paused: run `omma cluster resume` to continue".to_owned());
     }
     parts.join("; ")
+}
+
+fn describe_replica_move(replica_move: &Move) -> String {
+    describe_move(
+        &format!("group {}", replica_move.group_id),
+        &json::enum_name(replica_move.phase()),
+        replica_move.done,
+        replica_move.total,
+        replica_move.remaining.as_ref(),
+    )
 }
 
 /// Formats the progress of one move, such as "group 2: copying, 40 of 1,200 images, about 29.0 s left".
@@ -339,11 +344,16 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
         Column::right("elapsed"),
         Column::right("eta"),
     ]);
+    // A move that adds or removes a replica has only one node.
+    let address = |node_id| match node_id {
+        0 => String::new(),
+        _ => node_address(status, node_id),
+    };
     for replica_move in moves {
         table.add_row([
             replica_move.group_id.to_string(),
-            node_address(status, replica_move.from_node_id),
-            node_address(status, replica_move.to_node_id),
+            address(replica_move.from_node_id),
+            address(replica_move.to_node_id),
             json::enum_name(replica_move.reason()),
             json::enum_name(replica_move.phase()),
             format_thousands(replica_move.done),

@@ -100,8 +100,9 @@ fn describe_progress(erasure: &GetErasureResponse) -> Result<Option<String>, Cli
 
     let addresses: Vec<&str> = unreachable.iter().map(|node| &*node.address).collect();
     Err(CliError::Failed(format!(
-        "the erasure is complete except on these unreachable nodes: {}. Each erases its disk when it returns; run this \
-         command again to confirm. If a node is gone for good, destroy its disk, and run `omma cluster remove`",
+        "the erasure is complete except on these unreachable nodes: {}. Each erases its disk when it returns; once \
+         `omma status` shows it as up, run this command again to confirm. If a node is gone for good, destroy its \
+         disk, and run `omma cluster remove`. A read replica is removed automatically, and no longer counts here",
         addresses.join(", ")
     )))
 }

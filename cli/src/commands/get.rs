@@ -25,7 +25,7 @@ pub(crate) struct GetArgs {
     #[command(flatten)]
     collection_arg: CollectionArg,
     /// Include the embeddings in the --json output, keyed by field name.
-    #[arg(long, alias = "embedding")]
+    #[arg(long)]
     embeddings: bool,
     /// Write the thumbnail of the first image, a small JPEG, to this file.
     #[arg(long, value_name = "FILE")]

@@ -5,6 +5,7 @@ use omma_cli_common::flags::CollectionArg;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, OrderBy, Period, ValueCount};
 use omma_client::{ListOptions, filter};
+use omma_cluster::file_parts::first_of_file;
 use omma_common::limits::MAX_IDS;
 use omma_terminal::Context;
 use omma_terminal::exit::CliError;
@@ -28,6 +29,9 @@ pub(crate) struct ListArgs {
     /// Only list images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
+    /// List each video or document once, by its first matching frame or page.
+    #[arg(long)]
+    files: bool,
     /// Only list images whose ID starts with this prefix.
     #[arg(long, value_name = "PREFIX", default_value = "")]
     prefix: String,
@@ -62,6 +66,9 @@ pub(crate) struct CountArgs {
     /// Only count images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
+    /// Count each video or document once, instead of its frames or pages.
+    #[arg(long)]
+    files: bool,
     /// Also count the images for each value of this attribute. May be repeated.
     #[arg(long, value_name = "ATTRIBUTE")]
     by: Vec<String>,
@@ -72,6 +79,11 @@ pub(crate) struct CountArgs {
     #[arg(short = 'n', long, value_name = "VALUES", default_value_t = 100, requires = "by",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_FACET_VALUES)))]
     limit: u32,
+}
+
+/// Restricts `filter` to the first matching frame or page of each file.
+fn once_per_file(filter: Option<Filter>) -> Filter {
+    filter::all_of([first_of_file()].into_iter().chain(filter))
 }
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliError> {
@@ -98,7 +110,11 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     };
 
     let options = ListOptions {
-        filter: args.filter,
+        filter: if args.files {
+            Some(once_per_file(args.filter.clone()))
+        } else {
+            args.filter.clone()
+        },
         id_prefix: args.prefix,
         order,
         // Request one extra image to find out whether there are more than `limit`.
@@ -128,7 +144,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         // Tell the user if the request names an attribute that no image has, or that has an unsuitable type.
         let attribute_order = options.order.iter().filter(|order| !order.attribute.is_empty());
         let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), None));
-        let filter_attributes = options.filter.iter().flat_map(required_attributes);
+        let filter_attributes = args.filter.iter().flat_map(required_attributes);
         print_attribute_hint(&omma, collection, sort_attribute.chain(filter_attributes).collect()).await?;
     }
 
@@ -171,8 +187,13 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         .per
         .and_then(|name| Period::from_str_name(&format!("PERIOD_{}", name.to_uppercase())))
         .unwrap_or_default();
+    let filter = if args.files {
+        Some(once_per_file(args.filter.clone()))
+    } else {
+        args.filter.clone()
+    };
     let counts = omma
-        .count_by_period(collection, args.filter.clone(), args.by, period, args.limit)
+        .count_by_period(collection, filter, args.by, period, args.limit)
         .await?;
     missing_counts::print_warnings(&counts.missing_counts);
     if counts.image_count == 0 {

@@ -14,7 +14,7 @@ use omma_cli_common::text::{duration_from_proto, format_duration, format_thousan
 use omma_client::Omma;
 use omma_client::proto::{
     ClusterHealth, GetClusterStatusResponse, GroupStatus, HealthState, ModelStatus, NodeState, NodeStatus, ReplicaRole,
-    SyncState,
+    ReplicaStatus, SyncState,
 };
 use omma_common::ids::METADATA_GROUP;
 use omma_common::models::name_in_cluster;
@@ -151,8 +151,8 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
 
     let mut table = Table::new(&columns);
     let default_model_name = status.nodes.iter().find_map(default_model).map(|model| &model.name);
-    for node in &status.nodes {
-        let replicas = status.groups.iter().flat_map(|group| &group.replicas);
+    for node in all_nodes(status) {
+        let replicas = status.groups.iter().flat_map(all_replicas);
         let thumbnail_bytes = replicas
             .filter(|replica| replica.node_id == node.node_id)
             .map(|replica| replica.thumbnail_bytes)
@@ -161,7 +161,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
         table.add_row([
             node.node_id.to_string(),
             node.address.clone(),
-            describe_node_state(node),
+            describe_node_state(status, node),
             if node.reachable {
                 format_duration(duration_from_proto(node.uptime.as_ref()))
             } else {
@@ -230,7 +230,7 @@ fn format_throughput(model: &ModelStatus) -> String {
 /// Renders one row per model and node. Returns an empty string if no node has several models and all models are
 /// loaded, because the node table already shows everything in that case.
 fn model_table(status: &GetClusterStatusResponse) -> String {
-    let shard_nodes = status.nodes.iter().map(|node| (&node.address, &node.models));
+    let shard_nodes = all_nodes(status).map(|node| (&node.address, &node.models));
     let encoder_nodes = status.encoder_nodes.iter().map(|node| (&node.name, &node.models));
     let nodes: Vec<_> = shard_nodes.chain(encoder_nodes).collect();
     if nodes
@@ -303,10 +303,10 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
             describe_health(group.health()).into(),
             describe_sync_state(group),
         ];
-        for replica in &group.replicas {
+        for replica in all_replicas(group) {
             let mut row = Vec::from(std::mem::take(&mut group_cells));
             row.push(node_address(status, replica.node_id));
-            let node = status.nodes.iter().find(|node| node.node_id == replica.node_id);
+            let node = all_nodes(status).find(|node| node.node_id == replica.node_id);
             row.push(node.map(|node| node.zone.clone()).unwrap_or_default());
             if replica.reachable {
                 row.extend([
@@ -345,24 +345,38 @@ fn describe_sync_state(group: &GroupStatus) -> String {
 }
 
 /// Formats a node's reachability and state, such as "up, draining".
-fn describe_node_state(node: &NodeStatus) -> String {
+fn describe_node_state(status: &GetClusterStatusResponse, node: &NodeStatus) -> String {
     let reachability = if node.reachable { "up" } else { "unreachable" };
+    if status.read_replicas.contains(node) {
+        let shard_groups = status.groups.iter().filter(|group| group.group_id != METADATA_GROUP);
+        return format!(
+            "{reachability}, read replica of {}/{} groups",
+            node.replica_count,
+            shard_groups.count()
+        );
+    }
     match node.state() {
         NodeState::Active | NodeState::Unspecified => reachability.to_owned(),
         state => format!("{reachability}, {}", json::enum_name(state)),
     }
 }
 
+fn all_nodes(status: &GetClusterStatusResponse) -> impl Iterator<Item = &NodeStatus> {
+    status.nodes.iter().chain(&status.read_replicas)
+}
+
+fn all_replicas(group: &GroupStatus) -> impl Iterator<Item = &ReplicaStatus> {
+    group.replicas.iter().chain(&group.read_replicas)
+}
+
 /// Returns a node's address, or its ID if the node is not in `status`.
 pub(super) fn node_address(status: &GetClusterStatusResponse, node_id: u64) -> String {
-    let node = status.nodes.iter().find(|node| node.node_id == node_id);
+    let node = all_nodes(status).find(|node| node.node_id == node_id);
     node.map_or_else(|| node_id.to_string(), |node| node.address.clone())
 }
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::ReplicaStatus;
-
     use super::*;
 
     #[test]

@@ -63,6 +63,12 @@ pub(crate) struct CreateArgs {
     /// Match images that this text describes.
     #[arg(long, short, group = "target", value_name = "TEXT")]
     text: Option<String>,
+    /// Treat dates in the text as ordinary words, instead of filtering by when the photo was taken.
+    #[arg(long, requires = "text")]
+    no_parse_dates: bool,
+    /// Pass words such as "without" and "no" to the model, instead of counting the phrase after them against an image.
+    #[arg(long, requires = "text")]
+    no_parse_negations: bool,
     /// Match images that are similar to this stored image.
     #[arg(long, group = "target", value_name = "ID")]
     id: Option<String>,
@@ -96,6 +102,9 @@ pub(crate) struct CreateArgs {
     /// Emit an event for each matching frame of a video or camera.
     #[arg(long, conflicts_with = "appearance_gap")]
     every_frame: bool,
+    /// Emit one event for each matching file, even if it is a video or document, and none if it is renamed or updated.
+    #[arg(long, conflicts_with_all = ["every_frame", "report_removals"])]
+    once_per_file: bool,
     /// Make it a change feed, which also emits an event when a matching image is deleted, expires or stops matching.
     /// Without an image, text or filter, all images match. Implies --every-frame.
     #[arg(long, conflicts_with = "appearance_gap")]
@@ -162,12 +171,15 @@ async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequ
         filter: args.filter.map(|text| Filter::from(Condition::Text(text))),
         min_score: args.min_score,
         min_relevance: args.min_relevance,
+        parse_dates: !args.no_parse_dates,
+        parse_negations: !args.no_parse_negations,
         appearance_gap: args
             .appearance_gap
             .try_into()
             .ok()
             .filter(|_| !args.every_frame && !args.report_removals),
         report_removals: args.report_removals,
+        once_per_file: args.once_per_file,
         retention: Some(args.retention.try_into().unwrap_or_default()),
         ..Default::default()
     })

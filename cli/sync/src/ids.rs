@@ -6,7 +6,7 @@
 use std::path::Path;
 
 pub(crate) use omma_common::ids::parse_frame_id;
-use omma_common::ids::{check_image_id, video_of};
+use omma_common::ids::{PAGE_SEPARATOR, TRACK_SEPARATOR, check_image_id, file_of, split_video_id};
 use omma_common::limits::MAX_ID_BYTES;
 
 use crate::kind::is_archive;
@@ -18,10 +18,6 @@ const MAX_PREFIX_BYTES: usize = 128;
 const TIME_SEPARATOR: &str = "#t=";
 /// The number of bytes that a video's ID reserves for the time of a frame.
 const RESERVED_TIME_BYTES: usize = 16;
-/// Separates a video's ID from the number of a further video track.
-const TRACK_SEPARATOR: &str = "#track=";
-/// Separates a file's ID from a page number, as in PDF URLs.
-const PAGE_SEPARATOR: &str = "#page=";
 /// The number of bytes that an archive's ID reserves for the path of a member.
 const RESERVED_MEMBER_BYTES: usize = 64;
 
@@ -50,18 +46,10 @@ pub(crate) fn image_id(prefix: &str, relative: &Path) -> String {
 pub(crate) fn video_id(prefix: &str, relative: &Path) -> String {
     let path = with_slashes(relative);
     let max_bytes = MAX_ID_BYTES - RESERVED_TIME_BYTES;
-    if file_of_video(&path) == path {
+    if split_video_id(&path).0 == path {
         make_id(prefix, &path, relative, max_bytes)
     } else {
         id_with_digest(prefix, &path.replace('#', "_"), relative, max_bytes)
-    }
-}
-
-/// Returns the ID of the file that `video` is in. It differs for a further video track.
-fn file_of_video(video: &str) -> &str {
-    match video.rsplit_once(TRACK_SEPARATOR) {
-        Some((file, number)) if matches!(number.as_bytes(), [b'2'..=b'9']) => file,
-        _ => video,
     }
 }
 
@@ -145,15 +133,7 @@ pub fn container_id(id: &str) -> Option<&str> {
         .match_indices('#')
         .map(|(index, _)| &id[..index])
         .find(|start| is_archive(Path::new(start)));
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let multipage_file = || {
-        id.rsplit_once(PAGE_SEPARATOR)
-            .filter(|(_, page)| is_number(page))
-            .map(|(file, _)| file)
-    };
-    archive
-        .or_else(|| video_of(id).map(file_of_video))
-        .or_else(multipage_file)
+    archive.or_else(|| Some(file_of(id)).filter(|file| *file != id))
 }
 
 /// Returns the zero-based page number in an ID, or `None` for a video frame or an archive member.

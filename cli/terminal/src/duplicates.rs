@@ -12,16 +12,7 @@ use omma_common::ids::video_of;
 
 use crate::exit::CliError;
 
-/// Whether to list the duplicate groups of video frames and document pages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FramesAndPages {
-    /// Lists them with the other groups.
-    Include,
-    /// Omits them.
-    Exclude,
-}
-
-/// Returns all groups that contain an image of this kind, including groups of video frames and document pages.
+/// Returns all groups that contain an image of this kind.
 ///
 /// # Errors
 /// Fails if a page cannot be fetched.
@@ -32,10 +23,7 @@ pub fn list_groups<'a>(
 ) -> LocalBoxFuture<'a, Result<Vec<DuplicateGroup>, CliError>> {
     Box::pin(async move {
         let mut groups = Vec::new();
-        for_each_group(omma, collection, kind, FramesAndPages::Include, |group| {
-            groups.push(group)
-        })
-        .await?;
+        for_each_group(omma, collection, kind, |group| groups.push(group)).await?;
         Ok(groups)
     })
 }
@@ -48,7 +36,6 @@ pub async fn for_each_group(
     omma: &Omma,
     collection: &str,
     kind: DuplicateKind,
-    frames_and_pages: FramesAndPages,
     mut visit: impl FnMut(DuplicateGroup),
 ) -> Result<Vec<DuplicateKindCount>, CliError> {
     let collection = collection.to_owned();
@@ -57,7 +44,6 @@ pub async fn for_each_group(
     let mut request = ListDuplicatesRequest {
         collection,
         kind,
-        include_parts: frames_and_pages == FramesAndPages::Include,
         page_size: 200,
         ..Default::default()
     };

@@ -209,6 +209,8 @@ const (
 	MoveReason_MOVE_REASON_REPLACED MoveReason = 3
 	// Nodes or zones hold uneven numbers of replicas.
 	MoveReason_MOVE_REASON_REBALANCE MoveReason = 4
+	// The group gains or loses a replica, to reach the replication factor.
+	MoveReason_MOVE_REASON_REPLICATION MoveReason = 5
 )
 
 // Enum value maps for MoveReason.
@@ -219,6 +221,7 @@ var (
 		2: "MOVE_REASON_OFFLINE",
 		3: "MOVE_REASON_REPLACED",
 		4: "MOVE_REASON_REBALANCE",
+		5: "MOVE_REASON_REPLICATION",
 	}
 	MoveReason_value = map[string]int32{
 		"MOVE_REASON_UNSPECIFIED": 0,
@@ -226,6 +229,7 @@ var (
 		"MOVE_REASON_OFFLINE":     2,
 		"MOVE_REASON_REPLACED":    3,
 		"MOVE_REASON_REBALANCE":   4,
+		"MOVE_REASON_REPLICATION": 5,
 	}
 )
 
@@ -1352,6 +1356,96 @@ func (*SetGroupCountResponse) Descriptor() ([]byte, []int) {
 	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{16}
 }
 
+type SetReplicationFactorRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At least 1. Read replicas do not count.
+	ReplicationFactor uint32 `protobuf:"varint,1,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
+	// See CreateCollectionRequest.request_id.
+	RequestId     string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetReplicationFactorRequest) Reset() {
+	*x = SetReplicationFactorRequest{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetReplicationFactorRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetReplicationFactorRequest) ProtoMessage() {}
+
+func (x *SetReplicationFactorRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetReplicationFactorRequest.ProtoReflect.Descriptor instead.
+func (*SetReplicationFactorRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SetReplicationFactorRequest) GetReplicationFactor() uint32 {
+	if x != nil {
+		return x.ReplicationFactor
+	}
+	return 0
+}
+
+func (x *SetReplicationFactorRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type SetReplicationFactorResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetReplicationFactorResponse) Reset() {
+	*x = SetReplicationFactorResponse{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetReplicationFactorResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetReplicationFactorResponse) ProtoMessage() {}
+
+func (x *SetReplicationFactorResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetReplicationFactorResponse.ProtoReflect.Descriptor instead.
+func (*SetReplicationFactorResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+}
+
 type RecoverClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
@@ -1364,7 +1458,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1470,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1483,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RecoverClusterRequest) GetLostNodeIds() []uint64 {
@@ -1416,7 +1510,7 @@ type RecoverClusterResponse struct {
 	LostNodes []*RecoveryNode `protobuf:"bytes,4,rep,name=lost_nodes,json=lostNodes,proto3" json:"lost_nodes,omitempty"`
 	// The groups as they were before the request, beginning with the metadata group.
 	Groups []*GroupRecovery `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
-	// What to review after a completed recovery, such as jobs that were paused.
+	// What to review, such as read replicas that a recovery would exclude, or jobs that it has paused.
 	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1424,7 +1518,7 @@ type RecoverClusterResponse struct {
 
 func (x *RecoverClusterResponse) Reset() {
 	*x = RecoverClusterResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1530,7 @@ func (x *RecoverClusterResponse) String() string {
 func (*RecoverClusterResponse) ProtoMessage() {}
 
 func (x *RecoverClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1543,7 @@ func (x *RecoverClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterResponse.ProtoReflect.Descriptor instead.
 func (*RecoverClusterResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RecoverClusterResponse) GetState() RecoveryState {
@@ -1506,7 +1600,7 @@ type RecoveryNode struct {
 
 func (x *RecoveryNode) Reset() {
 	*x = RecoveryNode{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1612,7 @@ func (x *RecoveryNode) String() string {
 func (*RecoveryNode) ProtoMessage() {}
 
 func (x *RecoveryNode) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1625,7 @@ func (x *RecoveryNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryNode.ProtoReflect.Descriptor instead.
 func (*RecoveryNode) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecoveryNode) GetNodeId() uint64 {
@@ -1576,7 +1670,7 @@ type GroupRecovery struct {
 
 func (x *GroupRecovery) Reset() {
 	*x = GroupRecovery{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1682,7 @@ func (x *GroupRecovery) String() string {
 func (*GroupRecovery) ProtoMessage() {}
 
 func (x *GroupRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1695,7 @@ func (x *GroupRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecovery.ProtoReflect.Descriptor instead.
 func (*GroupRecovery) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupRecovery) GetGroupId() uint32 {
@@ -1665,7 +1759,7 @@ type ListMovesRequest struct {
 
 func (x *ListMovesRequest) Reset() {
 	*x = ListMovesRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1771,7 @@ func (x *ListMovesRequest) String() string {
 func (*ListMovesRequest) ProtoMessage() {}
 
 func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1784,7 @@ func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
 func (*ListMovesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListMovesRequest) GetPageSize() int32 {
@@ -1723,7 +1817,7 @@ type ListMovesResponse struct {
 
 func (x *ListMovesResponse) Reset() {
 	*x = ListMovesResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1829,7 @@ func (x *ListMovesResponse) String() string {
 func (*ListMovesResponse) ProtoMessage() {}
 
 func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1842,7 @@ func (x *ListMovesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMovesResponse.ProtoReflect.Descriptor instead.
 func (*ListMovesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListMovesResponse) GetMoves() []*Move {
@@ -1800,7 +1894,7 @@ type SlotMove struct {
 
 func (x *SlotMove) Reset() {
 	*x = SlotMove{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1906,7 @@ func (x *SlotMove) String() string {
 func (*SlotMove) ProtoMessage() {}
 
 func (x *SlotMove) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1919,7 @@ func (x *SlotMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotMove.ProtoReflect.Descriptor instead.
 func (*SlotMove) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SlotMove) GetMoveId() uint64 {
@@ -1893,12 +1987,14 @@ func (x *SlotMove) GetRemaining() *durationpb.Duration {
 
 // A replica that is moving from one node to another.
 type Move struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	GroupId    uint32                 `protobuf:"varint,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
-	FromNodeId uint64                 `protobuf:"varint,2,opt,name=from_node_id,json=fromNodeId,proto3" json:"from_node_id,omitempty"`
-	ToNodeId   uint64                 `protobuf:"varint,3,opt,name=to_node_id,json=toNodeId,proto3" json:"to_node_id,omitempty"`
-	Reason     MoveReason             `protobuf:"varint,4,opt,name=reason,proto3,enum=omma.v1.MoveReason" json:"reason,omitempty"`
-	Phase      MovePhase              `protobuf:"varint,5,opt,name=phase,proto3,enum=omma.v1.MovePhase" json:"phase,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	GroupId uint32                 `protobuf:"varint,1,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	// 0 if the group gains a replica.
+	FromNodeId uint64 `protobuf:"varint,2,opt,name=from_node_id,json=fromNodeId,proto3" json:"from_node_id,omitempty"`
+	// 0 if the group loses a replica.
+	ToNodeId uint64     `protobuf:"varint,3,opt,name=to_node_id,json=toNodeId,proto3" json:"to_node_id,omitempty"`
+	Reason   MoveReason `protobuf:"varint,4,opt,name=reason,proto3,enum=omma.v1.MoveReason" json:"reason,omitempty"`
+	Phase    MovePhase  `protobuf:"varint,5,opt,name=phase,proto3,enum=omma.v1.MovePhase" json:"phase,omitempty"`
 	// Number of images that the receiving node has.
 	Done uint64 `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
 	// Number of images in the group.
@@ -1912,7 +2008,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2020,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[24]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2033,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Move) GetGroupId() uint32 {
@@ -2011,7 +2107,7 @@ type GetClusterStatusRequest struct {
 
 func (x *GetClusterStatusRequest) Reset() {
 	*x = GetClusterStatusRequest{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2119,7 @@ func (x *GetClusterStatusRequest) String() string {
 func (*GetClusterStatusRequest) ProtoMessage() {}
 
 func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[25]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2132,7 @@ func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{27}
 }
 
 type GetClusterStatusResponse struct {
@@ -2056,15 +2152,20 @@ type GetClusterStatusResponse struct {
 	// Requested number of shard groups.
 	TargetGroupCount uint32 `protobuf:"varint,8,opt,name=target_group_count,json=targetGroupCount,proto3" json:"target_group_count,omitempty"`
 	// The encoder nodes that are connected to a reachable shard node.
-	EncoderNodes  []*EncoderNodeStatus `protobuf:"bytes,9,rep,name=encoder_nodes,json=encoderNodes,proto3" json:"encoder_nodes,omitempty"`
-	Health        *ClusterHealth       `protobuf:"bytes,10,opt,name=health,proto3" json:"health,omitempty"`
+	EncoderNodes []*EncoderNodeStatus `protobuf:"bytes,9,rep,name=encoder_nodes,json=encoderNodes,proto3" json:"encoder_nodes,omitempty"`
+	Health       *ClusterHealth       `protobuf:"bytes,10,opt,name=health,proto3" json:"health,omitempty"`
+	// Requested number of replicas of each shard group. It is reached once every shard group lists that many replicas.
+	ReplicationFactor uint32 `protobuf:"varint,11,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
+	// The nodes that hold a copy of every shard group and serve searches, but never vote. They are not among the nodes,
+	// and do not affect the state of the cluster's health.
+	ReadReplicas  []*NodeStatus `protobuf:"bytes,12,rep,name=read_replicas,json=readReplicas,proto3" json:"read_replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterStatusResponse) Reset() {
 	*x = GetClusterStatusResponse{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2177,7 @@ func (x *GetClusterStatusResponse) String() string {
 func (*GetClusterStatusResponse) ProtoMessage() {}
 
 func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[26]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2190,7 @@ func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetClusterStatusResponse) GetClusterId() string {
@@ -2162,6 +2263,20 @@ func (x *GetClusterStatusResponse) GetHealth() *ClusterHealth {
 	return nil
 }
 
+func (x *GetClusterStatusResponse) GetReplicationFactor() uint32 {
+	if x != nil {
+		return x.ReplicationFactor
+	}
+	return 0
+}
+
+func (x *GetClusterStatusResponse) GetReadReplicas() []*NodeStatus {
+	if x != nil {
+		return x.ReadReplicas
+	}
+	return nil
+}
+
 // The health of the cluster, as one coordinator sees it. The messages are for people, and may change between versions.
 type ClusterHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2176,7 +2291,7 @@ type ClusterHealth struct {
 
 func (x *ClusterHealth) Reset() {
 	*x = ClusterHealth{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2303,7 @@ func (x *ClusterHealth) String() string {
 func (*ClusterHealth) ProtoMessage() {}
 
 func (x *ClusterHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[27]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2316,7 @@ func (x *ClusterHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterHealth.ProtoReflect.Descriptor instead.
 func (*ClusterHealth) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{27}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ClusterHealth) GetState() HealthState {
@@ -2241,7 +2356,7 @@ type EncoderNodeStatus struct {
 
 func (x *EncoderNodeStatus) Reset() {
 	*x = EncoderNodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2368,7 @@ func (x *EncoderNodeStatus) String() string {
 func (*EncoderNodeStatus) ProtoMessage() {}
 
 func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[28]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2381,7 @@ func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderNodeStatus.ProtoReflect.Descriptor instead.
 func (*EncoderNodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{28}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EncoderNodeStatus) GetNodeId() uint64 {
@@ -2308,17 +2423,20 @@ type NodeStatus struct {
 	Encoder   *EncoderStatus         `protobuf:"bytes,6,opt,name=encoder,proto3" json:"encoder,omitempty"`
 	Zone      string                 `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`
 	State     NodeState              `protobuf:"varint,8,opt,name=state,proto3,enum=omma.v1.NodeState" json:"state,omitempty"`
-	// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
+	// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it. For a read
+	// replica: the number of shard groups whose searches it serves.
 	ReplicaCount uint32 `protobuf:"varint,9,opt,name=replica_count,json=replicaCount,proto3" json:"replica_count,omitempty"`
 	// The cluster's models on this node, ordered by name.
-	Models        []*ModelStatus `protobuf:"bytes,10,rep,name=models,proto3" json:"models,omitempty"`
+	Models []*ModelStatus `protobuf:"bytes,10,rep,name=models,proto3" json:"models,omitempty"`
+	// Describes each of the node's flags that disagrees with the cluster, and therefore has no effect.
+	FlagConflicts []string `protobuf:"bytes,11,rep,name=flag_conflicts,json=flagConflicts,proto3" json:"flag_conflicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2448,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[29]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2461,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{29}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -2416,6 +2534,13 @@ func (x *NodeStatus) GetModels() []*ModelStatus {
 	return nil
 }
 
+func (x *NodeStatus) GetFlagConflicts() []string {
+	if x != nil {
+		return x.FlagConflicts
+	}
+	return nil
+}
+
 // A model on one node.
 type ModelStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2437,7 +2562,7 @@ type ModelStatus struct {
 
 func (x *ModelStatus) Reset() {
 	*x = ModelStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2574,7 @@ func (x *ModelStatus) String() string {
 func (*ModelStatus) ProtoMessage() {}
 
 func (x *ModelStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[30]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2587,7 @@ func (x *ModelStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStatus.ProtoReflect.Descriptor instead.
 func (*ModelStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{30}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ModelStatus) GetName() string {
@@ -2527,7 +2652,7 @@ type EncoderStatus struct {
 
 func (x *EncoderStatus) Reset() {
 	*x = EncoderStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2664,7 @@ func (x *EncoderStatus) String() string {
 func (*EncoderStatus) ProtoMessage() {}
 
 func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[31]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2677,7 @@ func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderStatus.ProtoReflect.Descriptor instead.
 func (*EncoderStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{31}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EncoderStatus) GetModel() string {
@@ -2611,17 +2736,19 @@ type GroupStatus struct {
 	LeaderNodeId uint64 `protobuf:"varint,2,opt,name=leader_node_id,json=leaderNodeId,proto3" json:"leader_node_id,omitempty"`
 	Term         uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	// Slots that the group owns; 0 for the metadata group.
-	SlotCount     uint32           `protobuf:"varint,4,opt,name=slot_count,json=slotCount,proto3" json:"slot_count,omitempty"`
-	Replicas      []*ReplicaStatus `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	SyncState     SyncState        `protobuf:"varint,6,opt,name=sync_state,json=syncState,proto3,enum=omma.v1.SyncState" json:"sync_state,omitempty"`
-	Health        HealthState      `protobuf:"varint,7,opt,name=health,proto3,enum=omma.v1.HealthState" json:"health,omitempty"`
+	SlotCount uint32           `protobuf:"varint,4,opt,name=slot_count,json=slotCount,proto3" json:"slot_count,omitempty"`
+	Replicas  []*ReplicaStatus `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	SyncState SyncState        `protobuf:"varint,6,opt,name=sync_state,json=syncState,proto3,enum=omma.v1.SyncState" json:"sync_state,omitempty"`
+	Health    HealthState      `protobuf:"varint,7,opt,name=health,proto3,enum=omma.v1.HealthState" json:"health,omitempty"`
+	// The group's replicas on read replica nodes, including those that are still catching up.
+	ReadReplicas  []*ReplicaStatus `protobuf:"bytes,8,rep,name=read_replicas,json=readReplicas,proto3" json:"read_replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2760,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[32]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2773,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{32}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GroupStatus) GetGroupId() uint32 {
@@ -2698,6 +2825,13 @@ func (x *GroupStatus) GetHealth() HealthState {
 	return HealthState_HEALTH_STATE_UNSPECIFIED
 }
 
+func (x *GroupStatus) GetReadReplicas() []*ReplicaStatus {
+	if x != nil {
+		return x.ReadReplicas
+	}
+	return nil
+}
+
 // One replica of a group.
 type ReplicaStatus struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -2728,7 +2862,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2874,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[33]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2887,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{33}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReplicaStatus) GetNodeId() uint64 {
@@ -2908,7 +3042,12 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"groupCount\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"\x17\n" +
-	"\x15SetGroupCountResponse\"m\n" +
+	"\x15SetGroupCountResponse\"k\n" +
+	"\x1bSetReplicationFactorRequest\x12-\n" +
+	"\x12replication_factor\x18\x01 \x01(\rR\x11replicationFactor\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\"\x1e\n" +
+	"\x1cSetReplicationFactorResponse\"m\n" +
 	"\x15RecoverClusterRequest\x12\"\n" +
 	"\rlost_node_ids\x18\x01 \x03(\x04R\vlostNodeIds\x120\n" +
 	"\x14recreate_lost_groups\x18\x02 \x01(\bR\x12recreateLostGroups\"\xa7\x02\n" +
@@ -2968,7 +3107,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05total\x18\a \x01(\x04R\x05total\x123\n" +
 	"\aelapsed\x18\b \x01(\v2\x19.google.protobuf.DurationR\aelapsed\x127\n" +
 	"\tremaining\x18\t \x01(\v2\x19.google.protobuf.DurationR\tremaining\"\x19\n" +
-	"\x17GetClusterStatusRequest\"\xbd\x03\n" +
+	"\x17GetClusterStatusRequest\"\xa6\x04\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -2981,7 +3120,9 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x12target_group_count\x18\b \x01(\rR\x10targetGroupCount\x12?\n" +
 	"\rencoder_nodes\x18\t \x03(\v2\x1a.omma.v1.EncoderNodeStatusR\fencoderNodes\x12.\n" +
 	"\x06health\x18\n" +
-	" \x01(\v2\x16.omma.v1.ClusterHealthR\x06health\"s\n" +
+	" \x01(\v2\x16.omma.v1.ClusterHealthR\x06health\x12-\n" +
+	"\x12replication_factor\x18\v \x01(\rR\x11replicationFactor\x128\n" +
+	"\rread_replicas\x18\f \x03(\v2\x13.omma.v1.NodeStatusR\freadReplicas\"s\n" +
 	"\rClusterHealth\x12*\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.omma.v1.HealthStateR\x05state\x12\x1a\n" +
 	"\bproblems\x18\x02 \x03(\tR\bproblems\x12\x1a\n" +
@@ -2990,7 +3131,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
-	"\x06models\x18\x04 \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xed\x02\n" +
+	"\x06models\x18\x04 \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\x94\x03\n" +
 	"\n" +
 	"NodeStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
@@ -3003,7 +3144,8 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\x0e2\x12.omma.v1.NodeStateR\x05state\x12#\n" +
 	"\rreplica_count\x18\t \x01(\rR\freplicaCount\x12,\n" +
 	"\x06models\x18\n" +
-	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xba\x01\n" +
+	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\x12%\n" +
+	"\x0eflag_conflicts\x18\v \x03(\tR\rflagConflicts\"\xba\x01\n" +
 	"\vModelStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06loaded\x18\x02 \x01(\bR\x06loaded\x12\x14\n" +
@@ -3018,7 +3160,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\aruntime\x18\x04 \x01(\tR\aruntime\x12%\n" +
 	"\x0eimages_encoded\x18\x05 \x01(\x04R\rimagesEncoded\x12\x18\n" +
 	"\abatches\x18\x06 \x01(\x04R\abatches\x12!\n" +
-	"\ftext_encoder\x18\a \x01(\tR\vtextEncoder\"\x96\x02\n" +
+	"\ftext_encoder\x18\a \x01(\tR\vtextEncoder\"\xd3\x02\n" +
 	"\vGroupStatus\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\rR\agroupId\x12$\n" +
 	"\x0eleader_node_id\x18\x02 \x01(\x04R\fleaderNodeId\x12\x12\n" +
@@ -3028,7 +3170,8 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\breplicas\x18\x05 \x03(\v2\x16.omma.v1.ReplicaStatusR\breplicas\x121\n" +
 	"\n" +
 	"sync_state\x18\x06 \x01(\x0e2\x12.omma.v1.SyncStateR\tsyncState\x12,\n" +
-	"\x06health\x18\a \x01(\x0e2\x14.omma.v1.HealthStateR\x06health\"\x8b\x04\n" +
+	"\x06health\x18\a \x01(\x0e2\x14.omma.v1.HealthStateR\x06health\x12;\n" +
+	"\rread_replicas\x18\b \x03(\v2\x16.omma.v1.ReplicaStatusR\freadReplicas\"\x8b\x04\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1c\n" +
 	"\treachable\x18\x02 \x01(\bR\treachable\x12(\n" +
@@ -3063,14 +3206,15 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x17SLOT_MOVE_PHASE_WAITING\x10\x01\x12\x1b\n" +
 	"\x17SLOT_MOVE_PHASE_COPYING\x10\x02\x12\x1d\n" +
 	"\x19SLOT_MOVE_PHASE_SWITCHING\x10\x03\x12\x1c\n" +
-	"\x18SLOT_MOVE_PHASE_CLEARING\x10\x04*\x8e\x01\n" +
+	"\x18SLOT_MOVE_PHASE_CLEARING\x10\x04*\xab\x01\n" +
 	"\n" +
 	"MoveReason\x12\x1b\n" +
 	"\x17MOVE_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MOVE_REASON_DRAIN\x10\x01\x12\x17\n" +
 	"\x13MOVE_REASON_OFFLINE\x10\x02\x12\x18\n" +
 	"\x14MOVE_REASON_REPLACED\x10\x03\x12\x19\n" +
-	"\x15MOVE_REASON_REBALANCE\x10\x04*q\n" +
+	"\x15MOVE_REASON_REBALANCE\x10\x04\x12\x1b\n" +
+	"\x17MOVE_REASON_REPLICATION\x10\x05*q\n" +
 	"\tMovePhase\x12\x1a\n" +
 	"\x16MOVE_PHASE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MOVE_PHASE_WAITING\x10\x01\x12\x16\n" +
@@ -3097,7 +3241,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x16SYNC_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12SYNC_STATE_IN_SYNC\x10\x01\x12\x1a\n" +
 	"\x16SYNC_STATE_CATCHING_UP\x10\x02\x12\x17\n" +
-	"\x13SYNC_STATE_DIVERGED\x10\x032\xd6\x06\n" +
+	"\x13SYNC_STATE_DIVERGED\x10\x032\xbb\a\n" +
 	"\x0eClusterService\x12W\n" +
 	"\x10GetClusterStatus\x12 .omma.v1.GetClusterStatusRequest\x1a!.omma.v1.GetClusterStatusResponse\x12B\n" +
 	"\tDrainNode\x12\x19.omma.v1.DrainNodeRequest\x1a\x1a.omma.v1.DrainNodeResponse\x12H\n" +
@@ -3108,7 +3252,8 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"PauseMoves\x12\x1a.omma.v1.PauseMovesRequest\x1a\x1b.omma.v1.PauseMovesResponse\x12H\n" +
 	"\vResumeMoves\x12\x1b.omma.v1.ResumeMovesRequest\x1a\x1c.omma.v1.ResumeMovesResponse\x12B\n" +
 	"\tListMoves\x12\x19.omma.v1.ListMovesRequest\x1a\x1a.omma.v1.ListMovesResponse\x12N\n" +
-	"\rSetGroupCount\x12\x1d.omma.v1.SetGroupCountRequest\x1a\x1e.omma.v1.SetGroupCountResponse\x12Q\n" +
+	"\rSetGroupCount\x12\x1d.omma.v1.SetGroupCountRequest\x1a\x1e.omma.v1.SetGroupCountResponse\x12c\n" +
+	"\x14SetReplicationFactor\x12$.omma.v1.SetReplicationFactorRequest\x1a%.omma.v1.SetReplicationFactorResponse\x12Q\n" +
 	"\x0eRecoverCluster\x12\x1e.omma.v1.RecoverClusterRequest\x1a\x1f.omma.v1.RecoverClusterResponse\x12W\n" +
 	"\x10EraseDeletedData\x12 .omma.v1.EraseDeletedDataRequest\x1a!.omma.v1.EraseDeletedDataResponse\x12E\n" +
 	"\n" +
@@ -3127,113 +3272,119 @@ func file_omma_v1_cluster_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_cluster_service_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_omma_v1_cluster_service_proto_goTypes = []any{
-	(RecoveryState)(0),               // 0: omma.v1.RecoveryState
-	(RecoveryAction)(0),              // 1: omma.v1.RecoveryAction
-	(SlotMovePhase)(0),               // 2: omma.v1.SlotMovePhase
-	(MoveReason)(0),                  // 3: omma.v1.MoveReason
-	(MovePhase)(0),                   // 4: omma.v1.MovePhase
-	(NodeState)(0),                   // 5: omma.v1.NodeState
-	(HealthState)(0),                 // 6: omma.v1.HealthState
-	(ReplicaRole)(0),                 // 7: omma.v1.ReplicaRole
-	(SyncState)(0),                   // 8: omma.v1.SyncState
-	(*EraseDeletedDataRequest)(nil),  // 9: omma.v1.EraseDeletedDataRequest
-	(*EraseDeletedDataResponse)(nil), // 10: omma.v1.EraseDeletedDataResponse
-	(*GetErasureRequest)(nil),        // 11: omma.v1.GetErasureRequest
-	(*GetErasureResponse)(nil),       // 12: omma.v1.GetErasureResponse
-	(*NodeErasure)(nil),              // 13: omma.v1.NodeErasure
-	(*DrainNodeRequest)(nil),         // 14: omma.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),        // 15: omma.v1.DrainNodeResponse
-	(*UndrainNodeRequest)(nil),       // 16: omma.v1.UndrainNodeRequest
-	(*UndrainNodeResponse)(nil),      // 17: omma.v1.UndrainNodeResponse
-	(*RemoveNodeRequest)(nil),        // 18: omma.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 19: omma.v1.RemoveNodeResponse
-	(*PauseMovesRequest)(nil),        // 20: omma.v1.PauseMovesRequest
-	(*PauseMovesResponse)(nil),       // 21: omma.v1.PauseMovesResponse
-	(*ResumeMovesRequest)(nil),       // 22: omma.v1.ResumeMovesRequest
-	(*ResumeMovesResponse)(nil),      // 23: omma.v1.ResumeMovesResponse
-	(*SetGroupCountRequest)(nil),     // 24: omma.v1.SetGroupCountRequest
-	(*SetGroupCountResponse)(nil),    // 25: omma.v1.SetGroupCountResponse
-	(*RecoverClusterRequest)(nil),    // 26: omma.v1.RecoverClusterRequest
-	(*RecoverClusterResponse)(nil),   // 27: omma.v1.RecoverClusterResponse
-	(*RecoveryNode)(nil),             // 28: omma.v1.RecoveryNode
-	(*GroupRecovery)(nil),            // 29: omma.v1.GroupRecovery
-	(*ListMovesRequest)(nil),         // 30: omma.v1.ListMovesRequest
-	(*ListMovesResponse)(nil),        // 31: omma.v1.ListMovesResponse
-	(*SlotMove)(nil),                 // 32: omma.v1.SlotMove
-	(*Move)(nil),                     // 33: omma.v1.Move
-	(*GetClusterStatusRequest)(nil),  // 34: omma.v1.GetClusterStatusRequest
-	(*GetClusterStatusResponse)(nil), // 35: omma.v1.GetClusterStatusResponse
-	(*ClusterHealth)(nil),            // 36: omma.v1.ClusterHealth
-	(*EncoderNodeStatus)(nil),        // 37: omma.v1.EncoderNodeStatus
-	(*NodeStatus)(nil),               // 38: omma.v1.NodeStatus
-	(*ModelStatus)(nil),              // 39: omma.v1.ModelStatus
-	(*EncoderStatus)(nil),            // 40: omma.v1.EncoderStatus
-	(*GroupStatus)(nil),              // 41: omma.v1.GroupStatus
-	(*ReplicaStatus)(nil),            // 42: omma.v1.ReplicaStatus
-	(*durationpb.Duration)(nil),      // 43: google.protobuf.Duration
-	(*VectorSpace)(nil),              // 44: omma.v1.VectorSpace
+	(RecoveryState)(0),                   // 0: omma.v1.RecoveryState
+	(RecoveryAction)(0),                  // 1: omma.v1.RecoveryAction
+	(SlotMovePhase)(0),                   // 2: omma.v1.SlotMovePhase
+	(MoveReason)(0),                      // 3: omma.v1.MoveReason
+	(MovePhase)(0),                       // 4: omma.v1.MovePhase
+	(NodeState)(0),                       // 5: omma.v1.NodeState
+	(HealthState)(0),                     // 6: omma.v1.HealthState
+	(ReplicaRole)(0),                     // 7: omma.v1.ReplicaRole
+	(SyncState)(0),                       // 8: omma.v1.SyncState
+	(*EraseDeletedDataRequest)(nil),      // 9: omma.v1.EraseDeletedDataRequest
+	(*EraseDeletedDataResponse)(nil),     // 10: omma.v1.EraseDeletedDataResponse
+	(*GetErasureRequest)(nil),            // 11: omma.v1.GetErasureRequest
+	(*GetErasureResponse)(nil),           // 12: omma.v1.GetErasureResponse
+	(*NodeErasure)(nil),                  // 13: omma.v1.NodeErasure
+	(*DrainNodeRequest)(nil),             // 14: omma.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),            // 15: omma.v1.DrainNodeResponse
+	(*UndrainNodeRequest)(nil),           // 16: omma.v1.UndrainNodeRequest
+	(*UndrainNodeResponse)(nil),          // 17: omma.v1.UndrainNodeResponse
+	(*RemoveNodeRequest)(nil),            // 18: omma.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 19: omma.v1.RemoveNodeResponse
+	(*PauseMovesRequest)(nil),            // 20: omma.v1.PauseMovesRequest
+	(*PauseMovesResponse)(nil),           // 21: omma.v1.PauseMovesResponse
+	(*ResumeMovesRequest)(nil),           // 22: omma.v1.ResumeMovesRequest
+	(*ResumeMovesResponse)(nil),          // 23: omma.v1.ResumeMovesResponse
+	(*SetGroupCountRequest)(nil),         // 24: omma.v1.SetGroupCountRequest
+	(*SetGroupCountResponse)(nil),        // 25: omma.v1.SetGroupCountResponse
+	(*SetReplicationFactorRequest)(nil),  // 26: omma.v1.SetReplicationFactorRequest
+	(*SetReplicationFactorResponse)(nil), // 27: omma.v1.SetReplicationFactorResponse
+	(*RecoverClusterRequest)(nil),        // 28: omma.v1.RecoverClusterRequest
+	(*RecoverClusterResponse)(nil),       // 29: omma.v1.RecoverClusterResponse
+	(*RecoveryNode)(nil),                 // 30: omma.v1.RecoveryNode
+	(*GroupRecovery)(nil),                // 31: omma.v1.GroupRecovery
+	(*ListMovesRequest)(nil),             // 32: omma.v1.ListMovesRequest
+	(*ListMovesResponse)(nil),            // 33: omma.v1.ListMovesResponse
+	(*SlotMove)(nil),                     // 34: omma.v1.SlotMove
+	(*Move)(nil),                         // 35: omma.v1.Move
+	(*GetClusterStatusRequest)(nil),      // 36: omma.v1.GetClusterStatusRequest
+	(*GetClusterStatusResponse)(nil),     // 37: omma.v1.GetClusterStatusResponse
+	(*ClusterHealth)(nil),                // 38: omma.v1.ClusterHealth
+	(*EncoderNodeStatus)(nil),            // 39: omma.v1.EncoderNodeStatus
+	(*NodeStatus)(nil),                   // 40: omma.v1.NodeStatus
+	(*ModelStatus)(nil),                  // 41: omma.v1.ModelStatus
+	(*EncoderStatus)(nil),                // 42: omma.v1.EncoderStatus
+	(*GroupStatus)(nil),                  // 43: omma.v1.GroupStatus
+	(*ReplicaStatus)(nil),                // 44: omma.v1.ReplicaStatus
+	(*durationpb.Duration)(nil),          // 45: google.protobuf.Duration
+	(*VectorSpace)(nil),                  // 46: omma.v1.VectorSpace
 }
 var file_omma_v1_cluster_service_proto_depIdxs = []int32{
 	13, // 0: omma.v1.GetErasureResponse.nodes:type_name -> omma.v1.NodeErasure
 	0,  // 1: omma.v1.RecoverClusterResponse.state:type_name -> omma.v1.RecoveryState
-	28, // 2: omma.v1.RecoverClusterResponse.surviving_nodes:type_name -> omma.v1.RecoveryNode
-	28, // 3: omma.v1.RecoverClusterResponse.lost_nodes:type_name -> omma.v1.RecoveryNode
-	29, // 4: omma.v1.RecoverClusterResponse.groups:type_name -> omma.v1.GroupRecovery
+	30, // 2: omma.v1.RecoverClusterResponse.surviving_nodes:type_name -> omma.v1.RecoveryNode
+	30, // 3: omma.v1.RecoverClusterResponse.lost_nodes:type_name -> omma.v1.RecoveryNode
+	31, // 4: omma.v1.RecoverClusterResponse.groups:type_name -> omma.v1.GroupRecovery
 	1,  // 5: omma.v1.GroupRecovery.action:type_name -> omma.v1.RecoveryAction
-	33, // 6: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
-	32, // 7: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
+	35, // 6: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
+	34, // 7: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
 	2,  // 8: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
-	43, // 9: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
-	43, // 10: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
+	45, // 9: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
+	45, // 10: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
 	3,  // 11: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
 	4,  // 12: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
-	43, // 13: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
-	43, // 14: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
-	38, // 15: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
-	41, // 16: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
-	44, // 17: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
-	37, // 18: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
-	36, // 19: omma.v1.GetClusterStatusResponse.health:type_name -> omma.v1.ClusterHealth
-	6,  // 20: omma.v1.ClusterHealth.state:type_name -> omma.v1.HealthState
-	39, // 21: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
-	43, // 22: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
-	40, // 23: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
-	5,  // 24: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
-	39, // 25: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
-	44, // 26: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
-	42, // 27: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
-	8,  // 28: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
-	6,  // 29: omma.v1.GroupStatus.health:type_name -> omma.v1.HealthState
-	7,  // 30: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
-	34, // 31: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
-	14, // 32: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
-	16, // 33: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
-	18, // 34: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
-	20, // 35: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
-	22, // 36: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
-	30, // 37: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
-	24, // 38: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
-	26, // 39: omma.v1.ClusterService.RecoverCluster:input_type -> omma.v1.RecoverClusterRequest
-	9,  // 40: omma.v1.ClusterService.EraseDeletedData:input_type -> omma.v1.EraseDeletedDataRequest
-	11, // 41: omma.v1.ClusterService.GetErasure:input_type -> omma.v1.GetErasureRequest
-	35, // 42: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
-	15, // 43: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
-	17, // 44: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
-	19, // 45: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
-	21, // 46: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
-	23, // 47: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
-	31, // 48: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
-	25, // 49: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
-	27, // 50: omma.v1.ClusterService.RecoverCluster:output_type -> omma.v1.RecoverClusterResponse
-	10, // 51: omma.v1.ClusterService.EraseDeletedData:output_type -> omma.v1.EraseDeletedDataResponse
-	12, // 52: omma.v1.ClusterService.GetErasure:output_type -> omma.v1.GetErasureResponse
-	42, // [42:53] is the sub-list for method output_type
-	31, // [31:42] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	45, // 13: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
+	45, // 14: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
+	40, // 15: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
+	43, // 16: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
+	46, // 17: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
+	39, // 18: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
+	38, // 19: omma.v1.GetClusterStatusResponse.health:type_name -> omma.v1.ClusterHealth
+	40, // 20: omma.v1.GetClusterStatusResponse.read_replicas:type_name -> omma.v1.NodeStatus
+	6,  // 21: omma.v1.ClusterHealth.state:type_name -> omma.v1.HealthState
+	41, // 22: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
+	45, // 23: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
+	42, // 24: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
+	5,  // 25: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
+	41, // 26: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
+	46, // 27: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
+	44, // 28: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
+	8,  // 29: omma.v1.GroupStatus.sync_state:type_name -> omma.v1.SyncState
+	6,  // 30: omma.v1.GroupStatus.health:type_name -> omma.v1.HealthState
+	44, // 31: omma.v1.GroupStatus.read_replicas:type_name -> omma.v1.ReplicaStatus
+	7,  // 32: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
+	36, // 33: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
+	14, // 34: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
+	16, // 35: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
+	18, // 36: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
+	20, // 37: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
+	22, // 38: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
+	32, // 39: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
+	24, // 40: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
+	26, // 41: omma.v1.ClusterService.SetReplicationFactor:input_type -> omma.v1.SetReplicationFactorRequest
+	28, // 42: omma.v1.ClusterService.RecoverCluster:input_type -> omma.v1.RecoverClusterRequest
+	9,  // 43: omma.v1.ClusterService.EraseDeletedData:input_type -> omma.v1.EraseDeletedDataRequest
+	11, // 44: omma.v1.ClusterService.GetErasure:input_type -> omma.v1.GetErasureRequest
+	37, // 45: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
+	15, // 46: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
+	17, // 47: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
+	19, // 48: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
+	21, // 49: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
+	23, // 50: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
+	33, // 51: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
+	25, // 52: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
+	27, // 53: omma.v1.ClusterService.SetReplicationFactor:output_type -> omma.v1.SetReplicationFactorResponse
+	29, // 54: omma.v1.ClusterService.RecoverCluster:output_type -> omma.v1.RecoverClusterResponse
+	10, // 55: omma.v1.ClusterService.EraseDeletedData:output_type -> omma.v1.EraseDeletedDataResponse
+	12, // 56: omma.v1.ClusterService.GetErasure:output_type -> omma.v1.GetErasureResponse
+	45, // [45:57] is the sub-list for method output_type
+	33, // [33:45] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_cluster_service_proto_init() }
@@ -3248,7 +3399,7 @@ func file_omma_v1_cluster_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_cluster_service_proto_rawDesc), len(file_omma_v1_cluster_service_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

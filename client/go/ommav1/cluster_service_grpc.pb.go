@@ -19,17 +19,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ClusterService_GetClusterStatus_FullMethodName = "/omma.v1.ClusterService/GetClusterStatus"
-	ClusterService_DrainNode_FullMethodName        = "/omma.v1.ClusterService/DrainNode"
-	ClusterService_UndrainNode_FullMethodName      = "/omma.v1.ClusterService/UndrainNode"
-	ClusterService_RemoveNode_FullMethodName       = "/omma.v1.ClusterService/RemoveNode"
-	ClusterService_PauseMoves_FullMethodName       = "/omma.v1.ClusterService/PauseMoves"
-	ClusterService_ResumeMoves_FullMethodName      = "/omma.v1.ClusterService/ResumeMoves"
-	ClusterService_ListMoves_FullMethodName        = "/omma.v1.ClusterService/ListMoves"
-	ClusterService_SetGroupCount_FullMethodName    = "/omma.v1.ClusterService/SetGroupCount"
-	ClusterService_RecoverCluster_FullMethodName   = "/omma.v1.ClusterService/RecoverCluster"
-	ClusterService_EraseDeletedData_FullMethodName = "/omma.v1.ClusterService/EraseDeletedData"
-	ClusterService_GetErasure_FullMethodName       = "/omma.v1.ClusterService/GetErasure"
+	ClusterService_GetClusterStatus_FullMethodName     = "/omma.v1.ClusterService/GetClusterStatus"
+	ClusterService_DrainNode_FullMethodName            = "/omma.v1.ClusterService/DrainNode"
+	ClusterService_UndrainNode_FullMethodName          = "/omma.v1.ClusterService/UndrainNode"
+	ClusterService_RemoveNode_FullMethodName           = "/omma.v1.ClusterService/RemoveNode"
+	ClusterService_PauseMoves_FullMethodName           = "/omma.v1.ClusterService/PauseMoves"
+	ClusterService_ResumeMoves_FullMethodName          = "/omma.v1.ClusterService/ResumeMoves"
+	ClusterService_ListMoves_FullMethodName            = "/omma.v1.ClusterService/ListMoves"
+	ClusterService_SetGroupCount_FullMethodName        = "/omma.v1.ClusterService/SetGroupCount"
+	ClusterService_SetReplicationFactor_FullMethodName = "/omma.v1.ClusterService/SetReplicationFactor"
+	ClusterService_RecoverCluster_FullMethodName       = "/omma.v1.ClusterService/RecoverCluster"
+	ClusterService_EraseDeletedData_FullMethodName     = "/omma.v1.ClusterService/EraseDeletedData"
+	ClusterService_GetErasure_FullMethodName           = "/omma.v1.ClusterService/GetErasure"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -59,6 +60,11 @@ type ClusterServiceClient interface {
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.
 	SetGroupCount(ctx context.Context, in *SetGroupCountRequest, opts ...grpc.CallOption) (*SetGroupCountResponse, error)
+	// Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background;
+	// GetClusterStatus and ListMoves show the progress. Setting the current number changes nothing.
+	//
+	// Fails with TOO_FEW_NODES if the number is raised above that of the active nodes that have room for data.
+	SetReplicationFactor(ctx context.Context, in *SetReplicationFactorRequest, opts ...grpc.CallOption) (*SetReplicationFactorResponse, error)
 	// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
 	// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
 	//
@@ -160,6 +166,16 @@ func (c *clusterServiceClient) SetGroupCount(ctx context.Context, in *SetGroupCo
 	return out, nil
 }
 
+func (c *clusterServiceClient) SetReplicationFactor(ctx context.Context, in *SetReplicationFactorRequest, opts ...grpc.CallOption) (*SetReplicationFactorResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetReplicationFactorResponse)
+	err := c.cc.Invoke(ctx, ClusterService_SetReplicationFactor_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) RecoverCluster(ctx context.Context, in *RecoverClusterRequest, opts ...grpc.CallOption) (*RecoverClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RecoverClusterResponse)
@@ -217,6 +233,11 @@ type ClusterServiceServer interface {
 	// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
 	// GetClusterStatus and ListMoves show the progress.
 	SetGroupCount(context.Context, *SetGroupCountRequest) (*SetGroupCountResponse, error)
+	// Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background;
+	// GetClusterStatus and ListMoves show the progress. Setting the current number changes nothing.
+	//
+	// Fails with TOO_FEW_NODES if the number is raised above that of the active nodes that have room for data.
+	SetReplicationFactor(context.Context, *SetReplicationFactorRequest) (*SetReplicationFactorResponse, error)
 	// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
 	// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
 	//
@@ -261,6 +282,9 @@ func (UnimplementedClusterServiceServer) ListMoves(context.Context, *ListMovesRe
 }
 func (UnimplementedClusterServiceServer) SetGroupCount(context.Context, *SetGroupCountRequest) (*SetGroupCountResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetGroupCount not implemented")
+}
+func (UnimplementedClusterServiceServer) SetReplicationFactor(context.Context, *SetReplicationFactorRequest) (*SetReplicationFactorResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetReplicationFactor not implemented")
 }
 func (UnimplementedClusterServiceServer) RecoverCluster(context.Context, *RecoverClusterRequest) (*RecoverClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecoverCluster not implemented")
@@ -436,6 +460,24 @@ func _ClusterService_SetGroupCount_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_SetReplicationFactor_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetReplicationFactorRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).SetReplicationFactor(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_SetReplicationFactor_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).SetReplicationFactor(ctx, req.(*SetReplicationFactorRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_RecoverCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RecoverClusterRequest)
 	if err := dec(in); err != nil {
@@ -528,6 +570,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetGroupCount",
 			Handler:    _ClusterService_SetGroupCount_Handler,
+		},
+		{
+			MethodName: "SetReplicationFactor",
+			Handler:    _ClusterService_SetReplicationFactor_Handler,
 		},
 		{
 			MethodName: "RecoverCluster",

@@ -280,6 +280,8 @@ func (Decision) EnumDescriptor() ([]byte, []int) {
 
 // A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
 // the member that is most likely the original. An image belongs to at most one group.
+//
+// Videos and documents are compared as whole files, and are grouped only with each other: see DuplicateImage.file_id.
 type DuplicateGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the representative.
@@ -359,7 +361,10 @@ type DuplicateImage struct {
 	// attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
 	Extras []string `protobuf:"bytes,11,rep,name=extras,proto3" json:"extras,omitempty"`
 	// For a hidden image: the copy that searches return in its place.
-	KeptCopyId    string `protobuf:"bytes,12,opt,name=kept_copy_id,json=keptCopyId,proto3" json:"kept_copy_id,omitempty"`
+	KeptCopyId string `protobuf:"bytes,12,opt,name=kept_copy_id,json=keptCopyId,proto3" json:"kept_copy_id,omitempty"`
+	// Set if the member is a whole video or document, such as "clip.mp4". `id` is then the frame or page that stands for
+	// it, normally the first one. The relation, the verdict and the decision apply to the whole file.
+	FileId        string `protobuf:"bytes,13,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +483,13 @@ func (x *DuplicateImage) GetKeptCopyId() string {
 	return ""
 }
 
+func (x *DuplicateImage) GetFileId() string {
+	if x != nil {
+		return x.FileId
+	}
+	return ""
+}
+
 type FindDuplicatesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -585,7 +597,7 @@ type ListDuplicatesRequest struct {
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The next_page_token of the previous page. All other fields must be the same.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
+	// Also lists a group for each further frame or page of videos and documents. By default, their copies form one group.
 	IncludeParts  bool `protobuf:"varint,5,opt,name=include_parts,json=includeParts,proto3" json:"include_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -661,7 +673,9 @@ type ListDuplicatesResponse struct {
 	Groups []*DuplicateGroup      `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Empty after the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
+	// The number of duplicates of each kind in all groups, excluding representatives. A video or document counts once.
+	// Only set on the first page. If the groups have more than 20,000 members in total, the counts still include those of groups
+	// whose representative was deleted or replaced since the last scan.
 	Counts        []*DuplicateKindCount `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -722,7 +736,7 @@ type DuplicateKindCount struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Kind       DuplicateKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=omma.v1.DuplicateKind" json:"kind,omitempty"`
 	ImageCount uint64                 `protobuf:"varint,2,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
-	// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
+	// How many of them are hidden. A hidden representative counts in place of the duplicate that is shown instead of it.
 	HiddenCount   uint64 `protobuf:"varint,3,opt,name=hidden_count,json=hiddenCount,proto3" json:"hidden_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -781,6 +795,9 @@ func (x *DuplicateKindCount) GetHiddenCount() uint64 {
 
 // Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
 // has no effect.
+//
+// To decide about a video or document, name the file or any of its frames or pages. The decision applies to all of them.
+// If the request fails with an unknown outcome, only some may have changed, and a retry completes it.
 type DecideDuplicatesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -1306,7 +1323,7 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	"\x1fomma/v1/duplicate_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\\\n" +
 	"\x0eDuplicateGroup\x12\x19\n" +
 	"\bgroup_id\x18\x01 \x01(\tR\agroupId\x12/\n" +
-	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\xd9\x04\n" +
+	"\x06images\x18\x02 \x03(\v2\x17.omma.v1.DuplicateImageR\x06images\"\xf2\x04\n" +
 	"\x0eDuplicateImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\brelation\x18\x02 \x01(\v2\x11.omma.v1.RelationR\brelation\x12\x12\n" +
@@ -1321,7 +1338,8 @@ const file_omma_v1_duplicate_service_proto_rawDesc = "" +
 	" \x01(\x0e2\x15.omma.v1.ReviewReasonR\freviewReason\x12\x16\n" +
 	"\x06extras\x18\v \x03(\tR\x06extras\x12 \n" +
 	"\fkept_copy_id\x18\f \x01(\tR\n" +
-	"keptCopyId\x1aZ\n" +
+	"keptCopyId\x12\x17\n" +
+	"\afile_id\x18\r \x01(\tR\x06fileId\x1aZ\n" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"V\n" +

@@ -2037,7 +2037,9 @@ type CountImagesRequest struct {
 	Consistency   Consistency     `protobuf:"varint,5,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens []*SessionToken `protobuf:"bytes,6,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	// Truncates timestamps to the day, month or year in UTC, which gives a date histogram. Default: no truncation.
-	Period        Period `protobuf:"varint,7,opt,name=period,proto3,enum=omma.v1.Period" json:"period,omitempty"`
+	Period Period `protobuf:"varint,7,opt,name=period,proto3,enum=omma.v1.Period" json:"period,omitempty"`
+	// Also lists the attributes that the matching images have: see CountImagesResponse.schema.
+	IncludeSchema bool `protobuf:"varint,8,opt,name=include_schema,json=includeSchema,proto3" json:"include_schema,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2121,6 +2123,13 @@ func (x *CountImagesRequest) GetPeriod() Period {
 	return Period_PERIOD_UNSPECIFIED
 }
 
+func (x *CountImagesRequest) GetIncludeSchema() bool {
+	if x != nil {
+		return x.IncludeSchema
+	}
+	return false
+}
+
 type CountImagesResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	ImageCount uint64                 `protobuf:"varint,1,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
@@ -2132,6 +2141,8 @@ type CountImagesResponse struct {
 	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
 	// For each field in the filter or the counted attributes, the number of images that lack it: see SearchResponse.missing_counts.
 	MissingCounts map[string]uint64 `protobuf:"bytes,5,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Only returned with include_schema.
+	Schema        *AttributeSchema `protobuf:"bytes,6,opt,name=schema,proto3" json:"schema,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2201,6 +2212,130 @@ func (x *CountImagesResponse) GetMissingCounts() map[string]uint64 {
 	return nil
 }
 
+func (x *CountImagesResponse) GetSchema() *AttributeSchema {
+	if x != nil {
+		return x.Schema
+	}
+	return nil
+}
+
+// The names by which a set of images can be filtered and sorted: attributes, file attributes and the values of fields.
+type AttributeSchema struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 1000, ordered by descending count and then by name.
+	Attributes []*AttributeUsage `protobuf:"bytes,1,rep,name=attributes,proto3" json:"attributes,omitempty"`
+	// There are too many names, so some were omitted, and the counts may be too low.
+	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttributeSchema) Reset() {
+	*x = AttributeSchema{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttributeSchema) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttributeSchema) ProtoMessage() {}
+
+func (x *AttributeSchema) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttributeSchema.ProtoReflect.Descriptor instead.
+func (*AttributeSchema) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *AttributeSchema) GetAttributes() []*AttributeUsage {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+func (x *AttributeSchema) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+// How many images have an attribute, and the types of its values.
+type AttributeUsage struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Attribute  string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
+	ImageCount uint64                 `protobuf:"varint,2,opt,name=image_count,json=imageCount,proto3" json:"image_count,omitempty"`
+	// A list has the type of its members, and the members of a list of numbers are floats.
+	Types         []AttributeType `protobuf:"varint,3,rep,packed,name=types,proto3,enum=omma.v1.AttributeType" json:"types,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttributeUsage) Reset() {
+	*x = AttributeUsage{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttributeUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttributeUsage) ProtoMessage() {}
+
+func (x *AttributeUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttributeUsage.ProtoReflect.Descriptor instead.
+func (*AttributeUsage) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *AttributeUsage) GetAttribute() string {
+	if x != nil {
+		return x.Attribute
+	}
+	return ""
+}
+
+func (x *AttributeUsage) GetImageCount() uint64 {
+	if x != nil {
+		return x.ImageCount
+	}
+	return 0
+}
+
+func (x *AttributeUsage) GetTypes() []AttributeType {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
 // Number of images for each value of an attribute. Each string of a list counts separately.
 type AttributeCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2218,7 +2353,7 @@ type AttributeCounts struct {
 
 func (x *AttributeCounts) Reset() {
 	*x = AttributeCounts{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[23]
+	mi := &file_omma_v1_image_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2365,7 @@ func (x *AttributeCounts) String() string {
 func (*AttributeCounts) ProtoMessage() {}
 
 func (x *AttributeCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[23]
+	mi := &file_omma_v1_image_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2378,7 @@ func (x *AttributeCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributeCounts.ProtoReflect.Descriptor instead.
 func (*AttributeCounts) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{23}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AttributeCounts) GetAttribute() string {
@@ -2284,7 +2419,7 @@ type ValueCount struct {
 
 func (x *ValueCount) Reset() {
 	*x = ValueCount{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[24]
+	mi := &file_omma_v1_image_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2431,7 @@ func (x *ValueCount) String() string {
 func (*ValueCount) ProtoMessage() {}
 
 func (x *ValueCount) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[24]
+	mi := &file_omma_v1_image_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2444,7 @@ func (x *ValueCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueCount.ProtoReflect.Descriptor instead.
 func (*ValueCount) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{24}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ValueCount) GetValue() *AttributeValue {
@@ -2344,7 +2479,7 @@ type DeleteMatchingImagesRequest struct {
 
 func (x *DeleteMatchingImagesRequest) Reset() {
 	*x = DeleteMatchingImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[25]
+	mi := &file_omma_v1_image_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2491,7 @@ func (x *DeleteMatchingImagesRequest) String() string {
 func (*DeleteMatchingImagesRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[25]
+	mi := &file_omma_v1_image_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2504,7 @@ func (x *DeleteMatchingImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingImagesRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{25}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteMatchingImagesRequest) GetCollection() string {
@@ -2423,7 +2558,7 @@ type DeleteMatchingImagesResponse struct {
 
 func (x *DeleteMatchingImagesResponse) Reset() {
 	*x = DeleteMatchingImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[26]
+	mi := &file_omma_v1_image_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2570,7 @@ func (x *DeleteMatchingImagesResponse) String() string {
 func (*DeleteMatchingImagesResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[26]
+	mi := &file_omma_v1_image_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2583,7 @@ func (x *DeleteMatchingImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingImagesResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{26}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteMatchingImagesResponse) GetJob() *Job {
@@ -2483,7 +2618,7 @@ var File_omma_v1_image_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xf0\a\n" +
+	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a omma/v1/collection_service.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xf0\a\n" +
 	"\bNewImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\acontent\x18\x02 \x01(\fH\x00R\acontent\x122\n" +
@@ -2688,7 +2823,7 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0emissing_counts\x18\x05 \x03(\v2..omma.v1.ListImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbb\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe2\x02\n" +
 	"\x12CountImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -2701,7 +2836,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"max_values\x18\x04 \x01(\rR\tmaxValues\x126\n" +
 	"\vconsistency\x18\x05 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12'\n" +
-	"\x06period\x18\a \x01(\x0e2\x0f.omma.v1.PeriodR\x06period\"\xea\x02\n" +
+	"\x06period\x18\a \x01(\x0e2\x0f.omma.v1.PeriodR\x06period\x12%\n" +
+	"\x0einclude_schema\x18\b \x01(\bR\rincludeSchema\"\x9c\x03\n" +
 	"\x13CountImagesResponse\x12\x1f\n" +
 	"\vimage_count\x18\x01 \x01(\x04R\n" +
 	"imageCount\x128\n" +
@@ -2710,10 +2846,21 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"attributes\x12-\n" +
 	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
 	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\x12V\n" +
-	"\x0emissing_counts\x18\x05 \x03(\v2/.omma.v1.CountImagesResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x0emissing_counts\x18\x05 \x03(\v2/.omma.v1.CountImagesResponse.MissingCountsEntryR\rmissingCounts\x120\n" +
+	"\x06schema\x18\x06 \x01(\v2\x18.omma.v1.AttributeSchemaR\x06schema\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa7\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"h\n" +
+	"\x0fAttributeSchema\x127\n" +
+	"\n" +
+	"attributes\x18\x01 \x03(\v2\x17.omma.v1.AttributeUsageR\n" +
+	"attributes\x12\x1c\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"}\n" +
+	"\x0eAttributeUsage\x12\x1c\n" +
+	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x1f\n" +
+	"\vimage_count\x18\x02 \x01(\x04R\n" +
+	"imageCount\x12,\n" +
+	"\x05types\x18\x03 \x03(\x0e2\x16.omma.v1.AttributeTypeR\x05types\"\xa7\x01\n" +
 	"\x0fAttributeCounts\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12+\n" +
 	"\x06values\x18\x02 \x03(\v2\x13.omma.v1.ValueCountR\x06values\x12\x1c\n" +
@@ -2784,7 +2931,7 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_omma_v1_image_service_proto_goTypes = []any{
 	(CheckVerdict)(0),                    // 0: omma.v1.CheckVerdict
 	(WriteEffect)(0),                     // 1: omma.v1.WriteEffect
@@ -2812,118 +2959,124 @@ var file_omma_v1_image_service_proto_goTypes = []any{
 	(*ListImagesResponse)(nil),           // 23: omma.v1.ListImagesResponse
 	(*CountImagesRequest)(nil),           // 24: omma.v1.CountImagesRequest
 	(*CountImagesResponse)(nil),          // 25: omma.v1.CountImagesResponse
-	(*AttributeCounts)(nil),              // 26: omma.v1.AttributeCounts
-	(*ValueCount)(nil),                   // 27: omma.v1.ValueCount
-	(*DeleteMatchingImagesRequest)(nil),  // 28: omma.v1.DeleteMatchingImagesRequest
-	(*DeleteMatchingImagesResponse)(nil), // 29: omma.v1.DeleteMatchingImagesResponse
-	nil,                                  // 30: omma.v1.NewImage.AttributesEntry
-	nil,                                  // 31: omma.v1.NewImage.EmbeddingsEntry
-	nil,                                  // 32: omma.v1.NewImage.FileAttributesEntry
-	nil,                                  // 33: omma.v1.AttributeUpdate.SetEntry
-	nil,                                  // 34: omma.v1.AttributeUpdate.FileAttributesEntry
-	nil,                                  // 35: omma.v1.UpdateMatchingImagesRequest.SetEntry
-	nil,                                  // 36: omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
-	nil,                                  // 37: omma.v1.DeleteImagesRequest.IfMatchEntry
-	nil,                                  // 38: omma.v1.DeleteImagesRequest.ExternalVersionsEntry
-	nil,                                  // 39: omma.v1.ListImagesResponse.MissingCountsEntry
-	nil,                                  // 40: omma.v1.CountImagesResponse.MissingCountsEntry
-	nil,                                  // 41: omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
-	(*Embedding)(nil),                    // 42: omma.v1.Embedding
-	(*BoundingBox)(nil),                  // 43: omma.v1.BoundingBox
-	(*Duplicate)(nil),                    // 44: omma.v1.Duplicate
-	(*Status)(nil),                       // 45: omma.v1.Status
-	(*SessionToken)(nil),                 // 46: omma.v1.SessionToken
-	(*Filter)(nil),                       // 47: omma.v1.Filter
-	(*Job)(nil),                          // 48: omma.v1.Job
-	(Consistency)(0),                     // 49: omma.v1.Consistency
-	(*Image)(nil),                        // 50: omma.v1.Image
-	(*AttributeValue)(nil),               // 51: omma.v1.AttributeValue
+	(*AttributeSchema)(nil),              // 26: omma.v1.AttributeSchema
+	(*AttributeUsage)(nil),               // 27: omma.v1.AttributeUsage
+	(*AttributeCounts)(nil),              // 28: omma.v1.AttributeCounts
+	(*ValueCount)(nil),                   // 29: omma.v1.ValueCount
+	(*DeleteMatchingImagesRequest)(nil),  // 30: omma.v1.DeleteMatchingImagesRequest
+	(*DeleteMatchingImagesResponse)(nil), // 31: omma.v1.DeleteMatchingImagesResponse
+	nil,                                  // 32: omma.v1.NewImage.AttributesEntry
+	nil,                                  // 33: omma.v1.NewImage.EmbeddingsEntry
+	nil,                                  // 34: omma.v1.NewImage.FileAttributesEntry
+	nil,                                  // 35: omma.v1.AttributeUpdate.SetEntry
+	nil,                                  // 36: omma.v1.AttributeUpdate.FileAttributesEntry
+	nil,                                  // 37: omma.v1.UpdateMatchingImagesRequest.SetEntry
+	nil,                                  // 38: omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
+	nil,                                  // 39: omma.v1.DeleteImagesRequest.IfMatchEntry
+	nil,                                  // 40: omma.v1.DeleteImagesRequest.ExternalVersionsEntry
+	nil,                                  // 41: omma.v1.ListImagesResponse.MissingCountsEntry
+	nil,                                  // 42: omma.v1.CountImagesResponse.MissingCountsEntry
+	nil,                                  // 43: omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	(*Embedding)(nil),                    // 44: omma.v1.Embedding
+	(*BoundingBox)(nil),                  // 45: omma.v1.BoundingBox
+	(*Duplicate)(nil),                    // 46: omma.v1.Duplicate
+	(*Status)(nil),                       // 47: omma.v1.Status
+	(*SessionToken)(nil),                 // 48: omma.v1.SessionToken
+	(*Filter)(nil),                       // 49: omma.v1.Filter
+	(*Job)(nil),                          // 50: omma.v1.Job
+	(Consistency)(0),                     // 51: omma.v1.Consistency
+	(*Image)(nil),                        // 52: omma.v1.Image
+	(AttributeType)(0),                   // 53: omma.v1.AttributeType
+	(*AttributeValue)(nil),               // 54: omma.v1.AttributeValue
 }
 var file_omma_v1_image_service_proto_depIdxs = []int32{
-	42, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
-	30, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
-	31, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
-	32, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
-	43, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
+	44, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
+	32, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
+	33, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
+	34, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
+	45, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
 	0,  // 5: omma.v1.CheckResult.verdict:type_name -> omma.v1.CheckVerdict
-	44, // 6: omma.v1.CheckResult.matches:type_name -> omma.v1.Duplicate
+	46, // 6: omma.v1.CheckResult.matches:type_name -> omma.v1.Duplicate
 	1,  // 7: omma.v1.WriteResult.effect:type_name -> omma.v1.WriteEffect
-	45, // 8: omma.v1.WriteResult.error:type_name -> omma.v1.Status
-	44, // 9: omma.v1.WriteResult.duplicates:type_name -> omma.v1.Duplicate
+	47, // 8: omma.v1.WriteResult.error:type_name -> omma.v1.Status
+	46, // 9: omma.v1.WriteResult.duplicates:type_name -> omma.v1.Duplicate
 	4,  // 10: omma.v1.WriteResult.check:type_name -> omma.v1.CheckResult
 	3,  // 11: omma.v1.UpsertImagesRequest.images:type_name -> omma.v1.NewImage
 	5,  // 12: omma.v1.UpsertImagesResponse.results:type_name -> omma.v1.WriteResult
-	46, // 13: omma.v1.UpsertImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	48, // 13: omma.v1.UpsertImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	3,  // 14: omma.v1.IngestImagesRequest.images:type_name -> omma.v1.NewImage
 	5,  // 15: omma.v1.IngestImagesResponse.results:type_name -> omma.v1.WriteResult
-	46, // 16: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	33, // 17: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
-	47, // 18: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
-	34, // 19: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
+	48, // 16: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	35, // 17: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
+	49, // 18: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
+	36, // 19: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
 	10, // 20: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
 	5,  // 21: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.WriteResult
-	46, // 22: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
-	47, // 23: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	35, // 24: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
-	48, // 25: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
-	36, // 26: omma.v1.UpdateMatchingImagesResponse.missing_counts:type_name -> omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
-	49, // 27: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
-	46, // 28: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
-	50, // 29: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
-	49, // 30: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
-	46, // 31: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	50, // 32: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
-	37, // 33: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
-	38, // 34: omma.v1.DeleteImagesRequest.external_versions:type_name -> omma.v1.DeleteImagesRequest.ExternalVersionsEntry
-	46, // 35: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	47, // 36: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
+	48, // 22: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
+	49, // 23: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	37, // 24: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
+	50, // 25: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
+	38, // 26: omma.v1.UpdateMatchingImagesResponse.missing_counts:type_name -> omma.v1.UpdateMatchingImagesResponse.MissingCountsEntry
+	51, // 27: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
+	48, // 28: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
+	52, // 29: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
+	51, // 30: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
+	48, // 31: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	52, // 32: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
+	39, // 33: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
+	40, // 34: omma.v1.DeleteImagesRequest.external_versions:type_name -> omma.v1.DeleteImagesRequest.ExternalVersionsEntry
+	48, // 35: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	49, // 36: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
 	22, // 37: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
-	49, // 38: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
-	46, // 39: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	50, // 40: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
-	39, // 41: omma.v1.ListImagesResponse.missing_counts:type_name -> omma.v1.ListImagesResponse.MissingCountsEntry
-	47, // 42: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
-	49, // 43: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
-	46, // 44: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	51, // 38: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
+	48, // 39: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	52, // 40: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
+	41, // 41: omma.v1.ListImagesResponse.missing_counts:type_name -> omma.v1.ListImagesResponse.MissingCountsEntry
+	49, // 42: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
+	51, // 43: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
+	48, // 44: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
 	2,  // 45: omma.v1.CountImagesRequest.period:type_name -> omma.v1.Period
-	26, // 46: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
-	40, // 47: omma.v1.CountImagesResponse.missing_counts:type_name -> omma.v1.CountImagesResponse.MissingCountsEntry
-	27, // 48: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
-	51, // 49: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
-	47, // 50: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	48, // 51: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
-	41, // 52: omma.v1.DeleteMatchingImagesResponse.missing_counts:type_name -> omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
-	51, // 53: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	42, // 54: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	51, // 55: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	51, // 56: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
-	51, // 57: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	51, // 58: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
-	6,  // 59: omma.v1.ImageService.UpsertImages:input_type -> omma.v1.UpsertImagesRequest
-	8,  // 60: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
-	11, // 61: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
-	13, // 62: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
-	15, // 63: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
-	17, // 64: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
-	19, // 65: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
-	21, // 66: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
-	24, // 67: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
-	28, // 68: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	7,  // 69: omma.v1.ImageService.UpsertImages:output_type -> omma.v1.UpsertImagesResponse
-	9,  // 70: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
-	12, // 71: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
-	14, // 72: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
-	16, // 73: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
-	18, // 74: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
-	20, // 75: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
-	23, // 76: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
-	25, // 77: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
-	29, // 78: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
-	69, // [69:79] is the sub-list for method output_type
-	59, // [59:69] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	28, // 46: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
+	42, // 47: omma.v1.CountImagesResponse.missing_counts:type_name -> omma.v1.CountImagesResponse.MissingCountsEntry
+	26, // 48: omma.v1.CountImagesResponse.schema:type_name -> omma.v1.AttributeSchema
+	27, // 49: omma.v1.AttributeSchema.attributes:type_name -> omma.v1.AttributeUsage
+	53, // 50: omma.v1.AttributeUsage.types:type_name -> omma.v1.AttributeType
+	29, // 51: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
+	54, // 52: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
+	49, // 53: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	50, // 54: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
+	43, // 55: omma.v1.DeleteMatchingImagesResponse.missing_counts:type_name -> omma.v1.DeleteMatchingImagesResponse.MissingCountsEntry
+	54, // 56: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	44, // 57: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	54, // 58: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	54, // 59: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
+	54, // 60: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	54, // 61: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
+	6,  // 62: omma.v1.ImageService.UpsertImages:input_type -> omma.v1.UpsertImagesRequest
+	8,  // 63: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
+	11, // 64: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
+	13, // 65: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
+	15, // 66: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
+	17, // 67: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
+	19, // 68: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
+	21, // 69: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
+	24, // 70: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
+	30, // 71: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
+	7,  // 72: omma.v1.ImageService.UpsertImages:output_type -> omma.v1.UpsertImagesResponse
+	9,  // 73: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
+	12, // 74: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
+	14, // 75: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
+	16, // 76: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
+	18, // 77: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
+	20, // 78: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
+	23, // 79: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
+	25, // 80: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
+	31, // 81: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
+	72, // [72:82] is the sub-list for method output_type
+	62, // [62:72] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_image_service_proto_init() }
@@ -2932,6 +3085,7 @@ func file_omma_v1_image_service_proto_init() {
 		return
 	}
 	file_omma_v1_relation_proto_init()
+	file_omma_v1_collection_service_proto_init()
 	file_omma_v1_filter_proto_init()
 	file_omma_v1_job_service_proto_init()
 	file_omma_v1_types_proto_init()
@@ -2946,7 +3100,7 @@ func file_omma_v1_image_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_image_service_proto_rawDesc), len(file_omma_v1_image_service_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -173,8 +173,15 @@ type Query struct {
 	// different attributes, and match as in any keyword search. Stop words are not required. This acts like a filter, so
 	// it also applies with an image or an embedding, and whatever text_weight is.
 	RequireAllWords bool `protobuf:"varint,31,opt,name=require_all_words,json=requireAllWords,proto3" json:"require_all_words,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Further attributes for the keyword search of this query, written as in Collection.text_attributes: up to 16. If
+	// both name an attribute, the weight of the query applies.
+	TextAttributes []string `protobuf:"bytes,32,rep,name=text_attributes,json=textAttributes,proto3" json:"text_attributes,omitempty"`
+	// Previews a subscription: finds and scores the stored images as CreateSubscription with the same query would if they
+	// were written now, and fails if it would fail. The query must have one target, and at most one field. Hidden
+	// duplicates and the query image are hits too. Not supported by BatchSearch.
+	AsSubscription bool `protobuf:"varint,33,opt,name=as_subscription,json=asSubscription,proto3" json:"as_subscription,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
@@ -435,6 +442,20 @@ func (x *Query) GetParseNegations() bool {
 func (x *Query) GetRequireAllWords() bool {
 	if x != nil {
 		return x.RequireAllWords
+	}
+	return false
+}
+
+func (x *Query) GetTextAttributes() []string {
+	if x != nil {
+		return x.TextAttributes
+	}
+	return nil
+}
+
+func (x *Query) GetAsSubscription() bool {
+	if x != nil {
+		return x.AsSubscription
 	}
 	return false
 }
@@ -2448,7 +2469,8 @@ var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/boost.proto\x1a\x19omma/v1/explanation.proto\x1a\x13omma/v1/facet.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xde\t\n" +
+	"\x1comma/v1/search_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x13omma/v1/boost.proto\x1a\x19omma/v1/explanation.proto\x1a\x13omma/v1/facet.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xb0\n" +
+	"\n" +
 	"\x05Query\x12\x16\n" +
 	"\x05image\x18\x01 \x01(\fH\x00R\x05image\x122\n" +
 	"\tembedding\x18\x02 \x01(\v2\x12.omma.v1.EmbeddingH\x00R\tembedding\x12\x1b\n" +
@@ -2483,7 +2505,9 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\aobjects\x18\x1c \x01(\v2\x14.omma.v1.ObjectQueryR\aobjects\x12\x18\n" +
 	"\amoments\x18\x1d \x01(\bR\amoments\x12'\n" +
 	"\x0fparse_negations\x18\x1e \x01(\bR\x0eparseNegations\x12*\n" +
-	"\x11require_all_words\x18\x1f \x01(\bR\x0frequireAllWordsB\b\n" +
+	"\x11require_all_words\x18\x1f \x01(\bR\x0frequireAllWords\x12'\n" +
+	"\x0ftext_attributes\x18  \x03(\tR\x0etextAttributes\x12'\n" +
+	"\x0fas_subscription\x18! \x01(\bR\x0easSubscriptionB\b\n" +
 	"\x06targetB\f\n" +
 	"\n" +
 	"_min_scoreB\v\n" +

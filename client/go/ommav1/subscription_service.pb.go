@@ -108,6 +108,16 @@ type Subscription struct {
 	AppearanceGap *durationpb.Duration `protobuf:"bytes,9,opt,name=appearance_gap,json=appearanceGap,proto3" json:"appearance_gap,omitempty"`
 	// See CreateSubscriptionRequest.report_removals.
 	ReportRemovals bool `protobuf:"varint,10,opt,name=report_removals,json=reportRemovals,proto3" json:"report_removals,omitempty"`
+	// See CreateSubscriptionRequest.once_per_file.
+	OncePerFile bool `protobuf:"varint,15,opt,name=once_per_file,json=oncePerFile,proto3" json:"once_per_file,omitempty"`
+	// The relevance that corresponds to min_score. Absent if events have no relevance.
+	MinRelevance *float32 `protobuf:"fixed32,11,opt,name=min_relevance,json=minRelevance,proto3,oneof" json:"min_relevance,omitempty"`
+	// The part of the query image that is compared. Absent: all of it.
+	Box *BoundingBox `protobuf:"bytes,12,opt,name=box,proto3" json:"box,omitempty"`
+	// CreateSubscriptionRequest.parse_dates was set, and the text has a date.
+	ParseDates bool `protobuf:"varint,13,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
+	// CreateSubscriptionRequest.parse_negations was set, and the text has a negation.
+	ParseNegations bool `protobuf:"varint,14,opt,name=parse_negations,json=parseNegations,proto3" json:"parse_negations,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -212,10 +222,46 @@ func (x *Subscription) GetReportRemovals() bool {
 	return false
 }
 
+func (x *Subscription) GetOncePerFile() bool {
+	if x != nil {
+		return x.OncePerFile
+	}
+	return false
+}
+
+func (x *Subscription) GetMinRelevance() float32 {
+	if x != nil && x.MinRelevance != nil {
+		return *x.MinRelevance
+	}
+	return 0
+}
+
+func (x *Subscription) GetBox() *BoundingBox {
+	if x != nil {
+		return x.Box
+	}
+	return nil
+}
+
+func (x *Subscription) GetParseDates() bool {
+	if x != nil {
+		return x.ParseDates
+	}
+	return false
+}
+
+func (x *Subscription) GetParseNegations() bool {
+	if x != nil {
+		return x.ParseNegations
+	}
+	return false
+}
+
 // A change of an image that matches a subscription, or matched it before. The image may have changed again since.
 type Event struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	ImageId string                 `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With once_per_file: the ID that the image has when the event is read, even if its file has been renamed.
+	ImageId string `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
 	// See Hit.score. It is 1 if the subscription only has a filter, and 0 for a removal.
 	Score float32 `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
 	// See Hit.box.
@@ -229,7 +275,8 @@ type Event struct {
 	Relevance *float32 `protobuf:"fixed32,6,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
 	// With include_attributes: the attributes that the image has when the event is read. Events store no attributes.
 	Attributes map[string]*AttributeValue `protobuf:"bytes,7,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// With include_attributes: the image does not exist when the event is read, because it was deleted or has expired.
+	// With include_attributes or once_per_file: the image does not exist when the event is read, because it was deleted
+	// or has expired. With once_per_file, it is also set if the file's content has been replaced.
 	ImageDeleted bool `protobuf:"varint,8,opt,name=image_deleted,json=imageDeleted,proto3" json:"image_deleted,omitempty"`
 	// Always MATCHED, unless the subscription has report_removals.
 	Kind          EventKind `protobuf:"varint,9,opt,name=kind,proto3,enum=omma.v1.EventKind" json:"kind,omitempty"`
@@ -374,6 +421,18 @@ type CreateSubscriptionRequest struct {
 	// The query and the filter may then both be omitted, which matches all images. Not allowed with appearance_gap. An
 	// event keeps the ID of a deleted image until `retention` ends, even after an erasure.
 	ReportRemovals bool `protobuf:"varint,15,opt,name=report_removals,json=reportRemovals,proto3" json:"report_removals,omitempty"`
+	// Reports each matching file once, instead of each write:
+	//
+	// - A video or document produces one event, for the first matching frame or page that is stored.
+	// - A file that already matched produces no event if it is updated, or renamed with NewImage.rename_token.
+	// - An event follows its file through renames: see Event.image_id.
+	//
+	// The frames of a live camera are not affected: see appearance_gap. Not allowed with report_removals.
+	OncePerFile bool `protobuf:"varint,18,opt,name=once_per_file,json=oncePerFile,proto3" json:"once_per_file,omitempty"`
+	// See Query.parse_dates.
+	ParseDates bool `protobuf:"varint,16,opt,name=parse_dates,json=parseDates,proto3" json:"parse_dates,omitempty"`
+	// See Query.parse_negations. The text must also say what the images do show.
+	ParseNegations bool `protobuf:"varint,17,opt,name=parse_negations,json=parseNegations,proto3" json:"parse_negations,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -509,6 +568,27 @@ func (x *CreateSubscriptionRequest) GetAppearanceGap() *durationpb.Duration {
 func (x *CreateSubscriptionRequest) GetReportRemovals() bool {
 	if x != nil {
 		return x.ReportRemovals
+	}
+	return false
+}
+
+func (x *CreateSubscriptionRequest) GetOncePerFile() bool {
+	if x != nil {
+		return x.OncePerFile
+	}
+	return false
+}
+
+func (x *CreateSubscriptionRequest) GetParseDates() bool {
+	if x != nil {
+		return x.ParseDates
+	}
+	return false
+}
+
+func (x *CreateSubscriptionRequest) GetParseNegations() bool {
+	if x != nil {
+		return x.ParseNegations
 	}
 	return false
 }
@@ -1074,7 +1154,7 @@ var File_omma_v1_subscription_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\n" +
-	"\"omma/v1/subscription_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\x8e\x03\n" +
+	"\"omma/v1/subscription_service.proto\x12\aomma.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14omma/v1/filter.proto\x1a\x13omma/v1/types.proto\"\xe0\x04\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x19\n" +
@@ -1087,7 +1167,14 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"createTime\x12@\n" +
 	"\x0eappearance_gap\x18\t \x01(\v2\x19.google.protobuf.DurationR\rappearanceGap\x12'\n" +
 	"\x0freport_removals\x18\n" +
-	" \x01(\bR\x0ereportRemovals\"\xbe\x03\n" +
+	" \x01(\bR\x0ereportRemovals\x12\"\n" +
+	"\ronce_per_file\x18\x0f \x01(\bR\voncePerFile\x12(\n" +
+	"\rmin_relevance\x18\v \x01(\x02H\x00R\fminRelevance\x88\x01\x01\x12&\n" +
+	"\x03box\x18\f \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12\x1f\n" +
+	"\vparse_dates\x18\r \x01(\bR\n" +
+	"parseDates\x12'\n" +
+	"\x0fparse_negations\x18\x0e \x01(\bR\x0eparseNegationsB\x10\n" +
+	"\x0e_min_relevance\"\xbe\x03\n" +
 	"\x05Event\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12&\n" +
@@ -1104,7 +1191,7 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_relevance\"\xec\x04\n" +
+	"_relevance\"\xda\x05\n" +
 	"\x19CreateSubscriptionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1124,7 +1211,11 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\r \x01(\tR\trequestId\x12@\n" +
 	"\x0eappearance_gap\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\rappearanceGap\x12'\n" +
-	"\x0freport_removals\x18\x0f \x01(\bR\x0ereportRemovalsB\f\n" +
+	"\x0freport_removals\x18\x0f \x01(\bR\x0ereportRemovals\x12\"\n" +
+	"\ronce_per_file\x18\x12 \x01(\bR\voncePerFile\x12\x1f\n" +
+	"\vparse_dates\x18\x10 \x01(\bR\n" +
+	"parseDates\x12'\n" +
+	"\x0fparse_negations\x18\x11 \x01(\bR\x0eparseNegationsB\f\n" +
 	"\n" +
 	"_min_scoreB\x10\n" +
 	"\x0e_min_relevance\"W\n" +
@@ -1229,36 +1320,37 @@ var file_omma_v1_subscription_service_proto_depIdxs = []int32{
 	15, // 1: omma.v1.Subscription.retention:type_name -> google.protobuf.Duration
 	16, // 2: omma.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
 	15, // 3: omma.v1.Subscription.appearance_gap:type_name -> google.protobuf.Duration
-	17, // 4: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
-	16, // 5: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
-	13, // 6: omma.v1.Event.attributes:type_name -> omma.v1.Event.AttributesEntry
-	0,  // 7: omma.v1.Event.kind:type_name -> omma.v1.EventKind
-	18, // 8: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
-	17, // 9: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
-	14, // 10: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
-	15, // 11: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
-	15, // 12: omma.v1.CreateSubscriptionRequest.appearance_gap:type_name -> google.protobuf.Duration
-	1,  // 13: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
-	1,  // 14: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
-	15, // 15: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
-	2,  // 16: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
-	2,  // 17: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
-	19, // 18: omma.v1.Event.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 19: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
-	5,  // 20: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
-	7,  // 21: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
-	9,  // 22: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
-	11, // 23: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
-	4,  // 24: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
-	6,  // 25: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
-	8,  // 26: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
-	10, // 27: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
-	12, // 28: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
-	24, // [24:29] is the sub-list for method output_type
-	19, // [19:24] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	17, // 4: omma.v1.Subscription.box:type_name -> omma.v1.BoundingBox
+	17, // 5: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
+	16, // 6: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
+	13, // 7: omma.v1.Event.attributes:type_name -> omma.v1.Event.AttributesEntry
+	0,  // 8: omma.v1.Event.kind:type_name -> omma.v1.EventKind
+	18, // 9: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
+	17, // 10: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
+	14, // 11: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
+	15, // 12: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
+	15, // 13: omma.v1.CreateSubscriptionRequest.appearance_gap:type_name -> google.protobuf.Duration
+	1,  // 14: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
+	1,  // 15: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
+	15, // 16: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
+	2,  // 17: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
+	2,  // 18: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
+	19, // 19: omma.v1.Event.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	3,  // 20: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
+	5,  // 21: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
+	7,  // 22: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
+	9,  // 23: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
+	11, // 24: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
+	4,  // 25: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
+	6,  // 26: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
+	8,  // 27: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
+	10, // 28: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
+	12, // 29: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_subscription_service_proto_init() }
@@ -1268,6 +1360,7 @@ func file_omma_v1_subscription_service_proto_init() {
 	}
 	file_omma_v1_filter_proto_init()
 	file_omma_v1_types_proto_init()
+	file_omma_v1_subscription_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_omma_v1_subscription_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_omma_v1_subscription_service_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}

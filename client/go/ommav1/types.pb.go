@@ -542,7 +542,7 @@ type Image struct {
 	//     folder was last indexed) and file_digest (the digest of the original, if a smaller copy was uploaded).
 	FileAttributes map[string]*AttributeValue `protobuf:"bytes,10,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
-	// request, and empty if the image has no values to carry over.
+	// request, and empty if the image has neither a file nor values to carry over.
 	RenameToken []byte `protobuf:"bytes,11,opt,name=rename_token,json=renameToken,proto3" json:"rename_token,omitempty"`
 	// The lines of the TEXT fields, in reading order.
 	Lines []*TextLine `protobuf:"bytes,12,rep,name=lines,proto3" json:"lines,omitempty"`

@@ -114,6 +114,8 @@ class Subscription:
     """See `Subscriptions.create`."""
     report_removals: bool = False
     """Whether it is a change feed. See `Subscriptions.create`."""
+    once_per_file: bool = False
+    """See `Subscriptions.create`."""
 
     @staticmethod
     def _from_proto(message: pb.Subscription) -> Subscription:
@@ -130,6 +132,7 @@ class Subscription:
             created=created,
             appearance_gap=gap,
             report_removals=message.report_removals,
+            once_per_file=message.once_per_file,
         )
 
 

@@ -130,6 +130,8 @@ class DuplicateImage:
     """
     extras: tuple[str, ...] = ()
     """For the review reason `extra_data`: what this image has and the preferred copy lacks, such as `keywords`."""
+    file_id: str | None = None
+    """The ID of the video or document, if the member is a whole file. `id` is then the frame or page that shows it."""
 
     @property
     def kind(self) -> DuplicateKind | None:
@@ -145,6 +147,7 @@ class DuplicateImage:
             reason=_enum_name(pb.KeepReason, "KEEP_REASON_", image.reason) if image.reason else None,
             decision=_enum_name(pb.Decision, "DECISION_", image.decision) if image.decision else None,
             identical_to=image.identical_to or None,
+            file_id=image.file_id or None,
             file_attributes=attributes_from_proto(image.file_attributes),
             verdict=_enum_name(pb.Verdict, "VERDICT_", image.verdict),
             preferred_id=image.preferred_id or None,

@@ -49,6 +49,7 @@ impl ClusterService for Shared {
         };
 
         let group = |group_id: u32| GroupStatus {
+            read_replicas: Vec::new(),
             group_id,
             leader_node_id: 11,
             term: 2,
@@ -83,6 +84,8 @@ impl ClusterService for Shared {
             version: "0.1.0".into(),
             moves_paused: state.moves_paused,
             target_group_count: 3,
+            replication_factor: 3,
+            read_replicas: Vec::new(),
             health: Some(ClusterHealth {
                 state: HealthState::Healthy.into(),
                 ..Default::default()
@@ -160,6 +163,13 @@ impl ClusterService for Shared {
             ..Default::default()
         }];
         Ok(Response::new(SetGroupCountResponse {}))
+    }
+
+    async fn set_replication_factor(
+        &self,
+        _: Request<SetReplicationFactorRequest>,
+    ) -> Result<Response<SetReplicationFactorResponse>, Status> {
+        Ok(Response::new(SetReplicationFactorResponse {}))
     }
 
     async fn list_moves(&self, request: Request<ListMovesRequest>) -> Result<Response<ListMovesResponse>, Status> {

@@ -224,6 +224,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster/replication-factor": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** @description Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background; GetClusterStatus and ListMoves show the progress. Setting the current number changes nothing.  Fails with TOO_FEW_NODES if the number is raised above that of the active nodes that have room for data. */
+        put: operations["SetReplicationFactor"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections": {
         parameters: {
             query?: never;
@@ -1312,6 +1329,13 @@ export interface components {
             /** @description Ordered by descending count. */
             values: components["schemas"]["ValueCount"][];
         };
+        /** @description The names by which a set of images can be filtered and sorted: attributes, file attributes and the values of fields. */
+        AttributeSchema: {
+            /** @description Up to 1000, ordered by descending count and then by name. */
+            attributes: components["schemas"]["AttributeUsage"][];
+            /** @description There are too many names, so some were omitted, and the counts may be too low. */
+            truncated: boolean;
+        };
         /**
          * @description The declared type of an attribute. An attribute of type STRING, INTEGER or FLOAT may also hold a list.
          *     - "timestamp": Converts ISO 8601 strings, such as "2026-03-01" and "2026-03-01T12:00:00Z". The default time zone is UTC.
@@ -1366,6 +1390,14 @@ export interface components {
             set?: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
+        };
+        /** @description How many images have an attribute, and the types of its values. */
+        AttributeUsage: {
+            attribute: string;
+            /** Format: uint64 */
+            image_count: number;
+            /** @description A list has the type of its members, and the members of a list of numbers are floats. */
+            types: components["schemas"]["AttributeType"][];
         };
         /** @description A string, a number, a boolean, a list of strings or numbers, or a timestamp. */
         AttributeValue: string | number | boolean | string[] | number[] | {
@@ -1655,6 +1687,16 @@ export interface components {
             /** @description Moves are paused until ResumeMoves. */
             moves_paused: boolean;
             nodes: components["schemas"]["NodeStatus"][];
+            /**
+             * @description The nodes that hold a copy of every shard group and serve searches, but never vote. They are not among the nodes,
+             *     and do not affect the state of the cluster's health.
+             */
+            read_replicas: components["schemas"]["NodeStatus"][];
+            /**
+             * Format: uint32
+             * @description Requested number of replicas of each shard group. It is reached once every shard group lists that many replicas.
+             */
+            replication_factor: number;
             /** @description Request counts and latencies for each RPC, since this coordinator started. */
             requests: components["schemas"]["RequestCount"][];
             /**
@@ -1857,6 +1899,8 @@ export interface components {
             };
             /** @description See SearchResponse.mistyped_attributes. */
             mistyped_attributes?: string[];
+            /** @description Only returned with include_schema. */
+            schema?: components["schemas"]["AttributeSchema"];
             /** @description Filter attributes that no image has, and that are probably misspelled. Only set if no image matches the filter. */
             unknown_attributes?: string[];
         };
@@ -2028,6 +2072,8 @@ export interface components {
              * @description See CreateSubscriptionRequest.appearance_gap.
              */
             appearance_gap?: number;
+            /** @description The part of the query image that is compared. Absent: all of it. */
+            box?: components["schemas"]["BoundingBox"];
             /** Format: date-time */
             create_time?: string;
             /** @description The field that is searched. Empty if the subscription only has a filter. */
@@ -2038,11 +2084,22 @@ export interface components {
             image_id: string;
             /**
              * Format: float
+             * @description The relevance that corresponds to min_score. Absent if events have no relevance.
+             */
+            min_relevance?: number;
+            /**
+             * Format: float
              * @description Images with this score or a higher one match.
              */
             min_score: number;
             /** @description Follows the rules for collection names. Unique within its collection. */
             name: string;
+            /** @description See CreateSubscriptionRequest.once_per_file. */
+            once_per_file: boolean;
+            /** @description CreateSubscriptionRequest.parse_dates was set, and the text has a date. */
+            parse_dates: boolean;
+            /** @description CreateSubscriptionRequest.parse_negations was set, and the text has a negation. */
+            parse_negations: boolean;
             /** @description See CreateSubscriptionRequest.report_removals. */
             report_removals: boolean;
             /**
@@ -2324,6 +2381,8 @@ export interface components {
         /**
          * @description A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
          *     the member that is most likely the original. An image belongs to at most one group.
+         *
+         *     Videos and documents are compared as whole files, and are grouped only with each other: see DuplicateImage.file_id.
          */
         DuplicateGroup: {
             /** @description The ID of the representative. */
@@ -2343,6 +2402,11 @@ export interface components {
             file_attributes: {
                 [key: string]: components["schemas"]["AttributeValue"];
             };
+            /**
+             * @description Set if the member is a whole video or document, such as "clip.mp4". `id` is then the frame or page that stands for
+             *     it, normally the first one. The relation, the verdict and the decision apply to the whole file.
+             */
+            file_id: string;
             id: string;
             /**
              * @description The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
@@ -2376,7 +2440,7 @@ export interface components {
         DuplicateKindCount: {
             /**
              * Format: uint64
-             * @description How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
+             * @description How many of them are hidden. A hidden representative counts in place of the duplicate that is shown instead of it.
              */
             hidden_count: number;
             /** Format: uint64 */
@@ -2483,8 +2547,12 @@ export interface components {
             box?: components["schemas"]["BoundingBox"];
             /** @description Resumes reading after this event. */
             cursor: string;
-            /** @description With include_attributes: the image does not exist when the event is read, because it was deleted or has expired. */
+            /**
+             * @description With include_attributes or once_per_file: the image does not exist when the event is read, because it was deleted
+             *     or has expired. With once_per_file, it is also set if the file's content has been replaced.
+             */
             image_deleted?: boolean;
+            /** @description With once_per_file: the ID that the image has when the event is read, even if its file has been renamed. */
             image_id: string;
             /** @description Always MATCHED, unless the subscription has report_removals. */
             kind: components["schemas"]["EventKind"];
@@ -3181,7 +3249,7 @@ export interface components {
             objects?: components["schemas"]["DetectedObject"][];
             /**
              * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
-             *     request, and empty if the image has no values to carry over.
+             *     request, and empty if the image has neither a file nor values to carry over.
              */
             rename_token?: string;
             /**
@@ -3304,6 +3372,8 @@ export interface components {
             health: components["schemas"]["HealthState"];
             /** @description 0 while there is no leader. */
             leader_node_id: string;
+            /** @description The group's replicas on read replica nodes, including those that are still catching up. */
+            read_replicas: components["schemas"]["ReplicaStatus"][];
             replicas: components["schemas"]["ReplicaStatus"][];
             /**
              * Format: uint32
@@ -3447,7 +3517,7 @@ export interface components {
             objects?: components["schemas"]["DetectedObject"][];
             /**
              * @description To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
-             *     request, and empty if the image has no values to carry over.
+             *     request, and empty if the image has neither a file nor values to carry over.
              */
             rename_token?: string;
             /**
@@ -3652,7 +3722,11 @@ export interface components {
             collections: components["schemas"]["DeletedCollection"][];
         };
         ListDuplicatesResponse: {
-            /** @description The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page. */
+            /**
+             * @description The number of duplicates of each kind in all groups, excluding representatives. A video or document counts once.
+             *     Only set on the first page. If the groups have more than 20,000 members in total, the counts still include those of groups
+             *     whose representative was deleted or replaced since the last scan.
+             */
             counts: components["schemas"]["DuplicateKindCount"][];
             groups: components["schemas"]["DuplicateGroup"][];
             /** @description Empty after the last page. */
@@ -3867,6 +3941,7 @@ export interface components {
             done: number;
             /** Format: double */
             elapsed?: number;
+            /** @description 0 if the group gains a replica. */
             from_node_id: string;
             /** Format: uint32 */
             group_id: number;
@@ -3877,6 +3952,7 @@ export interface components {
              * @description Estimated remaining time; absent if there is no estimate.
              */
             remaining?: number;
+            /** @description 0 if the group loses a replica. */
             to_node_id: string;
             /**
              * Format: uint64
@@ -3898,9 +3974,10 @@ export interface components {
          *     - "offline": Its node has been offline for too long.
          *     - "replaced": Its node lost its data and came back as a new node.
          *     - "rebalance": Nodes or zones hold uneven numbers of replicas.
+         *     - "replication": The group gains or loses a replica, to reach the replication factor.
          * @enum {string}
          */
-        MoveReason: "unspecified" | "drain" | "offline" | "replaced" | "rebalance";
+        MoveReason: "unspecified" | "drain" | "offline" | "replaced" | "rebalance" | "replication";
         /** @description An image to store, given as an image file, as precomputed embeddings, or as both. */
         NewImage: {
             /**
@@ -4010,13 +4087,16 @@ export interface components {
         NodeStatus: {
             address: string;
             encoder?: components["schemas"]["EncoderStatus"];
+            /** @description Describes each of the node's flags that disagrees with the cluster, and therefore has no effect. */
+            flag_conflicts: string[];
             /** @description The cluster's models on this node, ordered by name. */
             models: components["schemas"]["ModelStatus"][];
             node_id: string;
             reachable: boolean;
             /**
              * Format: uint32
-             * @description Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
+             * @description Replicas of shard groups that the cluster map places on the node, or that are moving to or from it. For a read
+             *     replica: the number of shard groups whose searches it serves.
              */
             replica_count: number;
             state: components["schemas"]["NodeState"];
@@ -4201,6 +4281,11 @@ export interface components {
              */
             accuracy?: number;
             /**
+             * @description Finds and scores the stored images as a subscription with this query would.
+             * @default false
+             */
+            as_subscription?: boolean;
+            /**
              * @description Returns only these attributes of the hits: up to 64.
              * @default []
              */
@@ -4337,6 +4422,11 @@ export interface components {
             /** @description A text query. It is matched against the images' content, the text recognized in them, and their names. */
             text?: string;
             /**
+             * @description Up to 16 further attributes for keyword search, such as `tag` or `title^3`.
+             * @default []
+             */
+            text_attributes?: string[];
+            /**
              * Format: float
              * @description The weight of keyword matches in hybrid search: 0 to 100, default 1.
              */
@@ -4409,7 +4499,7 @@ export interface components {
             lost_nodes: components["schemas"]["RecoveryNode"][];
             state: components["schemas"]["RecoveryState"];
             surviving_nodes: components["schemas"]["RecoveryNode"][];
-            /** @description What to review after a completed recovery, such as jobs that were paused. */
+            /** @description What to review, such as read replicas that a recovery would exclude, or jobs that it has paused. */
             warnings: string[];
         };
         /**
@@ -4885,6 +4975,7 @@ export interface components {
             previous_collection: string;
         };
         SetGroupCountResponse: Record<string, never>;
+        SetReplicationFactorResponse: Record<string, never>;
         /**
          * @description Why a job has skipped an image.
          *     - "no_thumbnail": The image has no thumbnail. Upsert its file again. Until then, only identical images are found as its duplicates.
@@ -4943,6 +5034,8 @@ export interface components {
              * @description See CreateSubscriptionRequest.appearance_gap.
              */
             appearance_gap?: number;
+            /** @description The part of the query image that is compared. Absent: all of it. */
+            box?: components["schemas"]["BoundingBox"];
             /** Format: date-time */
             create_time?: string;
             /** @description The field that is searched. Empty if the subscription only has a filter. */
@@ -4953,11 +5046,22 @@ export interface components {
             image_id: string;
             /**
              * Format: float
+             * @description The relevance that corresponds to min_score. Absent if events have no relevance.
+             */
+            min_relevance?: number;
+            /**
+             * Format: float
              * @description Images with this score or a higher one match.
              */
             min_score: number;
             /** @description Follows the rules for collection names. Unique within its collection. */
             name: string;
+            /** @description See CreateSubscriptionRequest.once_per_file. */
+            once_per_file: boolean;
+            /** @description CreateSubscriptionRequest.parse_dates was set, and the text has a date. */
+            parse_dates: boolean;
+            /** @description CreateSubscriptionRequest.parse_negations was set, and the text has a negation. */
+            parse_negations: boolean;
             /** @description See CreateSubscriptionRequest.report_removals. */
             report_removals: boolean;
             /**
@@ -6068,6 +6172,48 @@ export interface operations {
             };
         };
     };
+    SetReplicationFactor: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * Format: uint32
+                     * @description At least 1. Read replicas do not count.
+                     * @default 0
+                     */
+                    replication_factor?: number;
+                };
+            };
+        };
+        responses: {
+            /** @description Success. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SetReplicationFactorResponse"];
+                };
+            };
+            /** @description Error. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     ListCollections: {
         parameters: {
             query?: {
@@ -6561,6 +6707,7 @@ export interface operations {
                 attributes?: string[];
                 consistency?: components["schemas"]["Consistency"];
                 filter?: string;
+                include_schema?: boolean;
                 max_values?: number;
                 period?: components["schemas"]["Period"];
             };
@@ -6617,6 +6764,11 @@ export interface operations {
                     attributes?: string[];
                     /** @description Absent: all images. */
                     filter?: components["schemas"]["Filter"];
+                    /**
+                     * @description Also lists the attributes that the matching images have: see CountImagesResponse.schema.
+                     * @default false
+                     */
+                    include_schema?: boolean;
                     /**
                      * Format: uint32
                      * @description The maximum number of values per attribute, most frequent first: 1 to 1000; 0 means 100.
@@ -8023,6 +8175,7 @@ export interface operations {
             query?: {
                 accuracy?: number;
                 allow_partial?: boolean;
+                as_subscription?: boolean;
                 attribute_names?: string[];
                 boost?: string[];
                 box?: string;
@@ -8057,6 +8210,7 @@ export interface operations {
                 parse_negations?: boolean;
                 require_all_words?: boolean;
                 text?: string;
+                text_attributes?: string[];
                 text_weight?: number;
                 treat_as_unseen?: boolean;
                 without_regions?: boolean;
@@ -8096,6 +8250,7 @@ export interface operations {
             query?: {
                 accuracy?: number;
                 allow_partial?: boolean;
+                as_subscription?: boolean;
                 attribute_names?: string[];
                 boost?: string[];
                 box?: string;
@@ -8130,6 +8285,7 @@ export interface operations {
                 parse_negations?: boolean;
                 require_all_words?: boolean;
                 text?: string;
+                text_attributes?: string[];
                 text_weight?: number;
                 treat_as_unseen?: boolean;
                 without_regions?: boolean;
@@ -8297,6 +8453,27 @@ export interface operations {
                      *     compared only with what images show, and keywords do not count.
                      */
                     min_score?: number;
+                    /**
+                     * @description Reports each matching file once, instead of each write:
+                     *
+                     *     - A video or document produces one event, for the first matching frame or page that is stored.
+                     *     - A file that already matched produces no event if it is updated, or renamed with NewImage.rename_token.
+                     *     - An event follows its file through renames: see Event.image_id.
+                     *
+                     *     The frames of a live camera are not affected: see appearance_gap. Not allowed with report_removals.
+                     * @default false
+                     */
+                    once_per_file?: boolean;
+                    /**
+                     * @description See Query.parse_dates.
+                     * @default false
+                     */
+                    parse_dates?: boolean;
+                    /**
+                     * @description See Query.parse_negations. The text must also say what the images do show.
+                     * @default false
+                     */
+                    parse_negations?: boolean;
                     /**
                      * @description Makes the subscription a change feed, from which a cache or an audit can follow the set of matching images:
                      *

@@ -3,9 +3,9 @@
 //!
 //! | Purpose | Modules |
 //! |---|---|
-//! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`reports`], [`model_files`] |
+//! | Stored data | [`schema`], [`embeddings`], [`duplicates`], [`file_parts`], [`reports`], [`model_files`] |
 //! | Search | [`plan`], [`attribute_order`] |
-//! | Cluster | [`uid`], [`slot`], [`generation`], [`tenant`], [`job_counts`] |
+//! | Cluster | [`uid`], [`slot`], [`generation`], [`tenant`], [`job_counts`], [`metadata_records`] |
 //!
 //! # Example
 //!
@@ -18,10 +18,13 @@
 #![forbid(unsafe_code)]
 
 pub mod attribute_order;
+pub mod attribute_schema;
 pub mod duplicates;
 pub mod embeddings;
+pub mod file_parts;
 pub mod generation;
 pub mod job_counts;
+pub mod metadata_records;
 pub mod model_files;
 pub mod plan;
 pub mod reports;

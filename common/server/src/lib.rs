@@ -4,7 +4,7 @@
 //! | Purpose | Modules |
 //! |---|---|
 //! | Connections | [`serve`], [`tls`], [`security`], [`rpc`] |
-//! | Admission | [`fair`], [`background`] |
+//! | Admission | [`fair`], [`background`], [`single_flight`] |
 //! | Threads and memory | [`threads`], [`os`] |
 //! | Observability | [`admin`], [`mod@metrics`], [`telemetry`], [`log_limit`] |
 
@@ -19,6 +19,7 @@ pub mod os;
 pub mod rpc;
 pub mod security;
 pub mod serve;
+pub mod single_flight;
 pub mod telemetry;
 pub mod threads;
 pub mod tls;

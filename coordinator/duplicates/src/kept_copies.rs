@@ -19,7 +19,7 @@ const NO_KEPT_COPY: i64 = 0;
 /// other members.
 ///
 /// # Errors
-/// Returns the ID of a hidden image if no visible image is left.
+/// Returns the ID of a hidden image if no visible image is left that can replace it.
 pub fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
     let new_change = |id: &String, decision: Decision| DuplicateChange {
         id: id.clone(),
@@ -57,7 +57,7 @@ pub fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateCha
 
         let kept_copy = updated_group
             .iter()
-            .filter(|other| other.visible_content_key().is_some())
+            .filter(|other| other.visible_content_key().is_some() && can_replace(other, member))
             .min_by_key(|other| kept_copy_sort_key(other, member))
             .and_then(StoredImage::visible_content_key)
             .ok_or_else(|| member.id.clone())?;
@@ -67,6 +67,15 @@ pub fn assign(group: &[StoredImage], changes: &mut BTreeMap<String, DuplicateCha
         change.kept_copy_key = kept_copy;
     }
     Ok(())
+}
+
+/// Whether `candidate` may be shown instead of `hidden_image`. A user sees all of a photo, and may prefer any member.
+/// But one frame or page does not reveal what a video or document lacks.
+fn can_replace(candidate: &StoredImage, hidden_image: &StoredImage) -> bool {
+    let kept = candidate.duplicate_state.membership.as_ref();
+    let hidden = hidden_image.duplicate_state.membership.as_ref();
+    kept.zip(hidden)
+        .is_none_or(|(kept, hidden)| hidden.file_group_id.is_empty() || state::can_replace_file(kept, hidden))
 }
 
 /// Returns a sort key that is lowest for the best kept copy of `hidden_image`. The criteria are, in order:

@@ -4,10 +4,13 @@
 
 #![forbid(unsafe_code)]
 
+mod census;
+pub mod files;
 pub mod kept_copies;
 mod response;
 mod stored_image;
 mod verdicts;
 
+pub use census::GroupCensus;
 pub use response::{build_group, is_implied_by_first_page};
 pub use stored_image::StoredImage;

@@ -10,6 +10,7 @@ use std::collections::HashMap;
 
 use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
+use omma_common::ids::file_of;
 use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 
 use super::stored_image::StoredImage;
@@ -74,6 +75,9 @@ pub fn build_group(members: &[StoredImage], expiry_attribute: &str) -> Option<Du
                 .or_insert(&stored_image.id),
         );
 
+        if candidate.is_whole_file() {
+            file_of(&stored_image.id).clone_into(&mut image.file_id);
+        }
         image.file_attributes = stored_image.file_attributes.clone();
         image
             .file_attributes
@@ -121,8 +125,8 @@ fn link_identical(image: &mut DuplicateImage, best_id: &String) {
     }
 }
 
-/// Returns whether a group only repeats what another group reports. Each page of a document or frame of a video is a
-/// separate image, so identical files form one group for each page. The groups after the first page add no information.
+/// Returns whether a group only repeats what another group reports. Older scans formed one group for each frame or page
+/// of identical files, and the groups after the first page add no information.
 pub fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     let is_identical = |image: &DuplicateImage| {
         image
@@ -130,9 +134,7 @@ pub fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
             .as_ref()
             .is_none_or(|relation| relation.kind() == DuplicateKind::Identical)
     };
-    group
-        .images
-        .iter()
-        .all(|image| FileAttributesView(&image.file_attributes).is_later_page() && is_identical(image))
-        && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
+    group.images.iter().all(|image| {
+        image.file_id.is_empty() && FileAttributesView(&image.file_attributes).is_later_page() && is_identical(image)
+    }) && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
 }

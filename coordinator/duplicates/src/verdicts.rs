@@ -81,6 +81,11 @@ impl<'a> Candidate<'a> {
         FileAttributesView(&self.image.file_attributes)
     }
 
+    /// Whether the image is a frame or page that stands for its file, all parts of which were compared.
+    pub(super) fn is_whole_file(&self) -> bool {
+        !self.membership.file_group_id.is_empty()
+    }
+
     /// Returns the key that all images with the same bytes share.
     fn content_key(&self) -> i64 {
         self.membership.content_key

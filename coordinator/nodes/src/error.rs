@@ -43,6 +43,17 @@ pub struct NodeRequestError {
     pub error: ApiError,
 }
 
+impl NodeRequestError {
+    /// Whether other replicas would reject the request too. Overload, data loss and internal errors may affect only one.
+    pub(crate) fn is_caused_by_request(&self) -> bool {
+        self.retry == RetryAction::Stop
+            && !matches!(
+                self.error.reason,
+                Reason::Overloaded | Reason::DataLoss | Reason::Internal
+            )
+    }
+}
+
 impl From<ApiError> for NodeRequestError {
     fn from(error: ApiError) -> Self {
         let retry = match error.reason {

@@ -9,6 +9,7 @@ pub mod error;
 mod metrics;
 pub mod node_client;
 pub mod node_latency;
+mod recent_reads;
 pub mod scatter;
 
 /// Registers this crate's metrics, so that they are exported before their first event.

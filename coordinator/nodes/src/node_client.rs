@@ -25,13 +25,15 @@ use tracing::Instrument;
 
 use crate::error::{NodeRequestError, classify_node_error};
 use crate::node_latency;
+use crate::recent_reads::RecentReads;
 
 /// A node is considered unreachable if its connection is not ready for a request within this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection is closed if a ping gets no response within this time.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long other replicas are preferred after a request to a node has failed.
-const FAILURE_COOLDOWN: Duration = Duration::from_secs(1);
+/// How long other replicas are preferred after a request to a node has failed, or a second one in a row was abandoned.
+/// It outlasts the pause between two polls of the cluster map, so reads avoid the node until it responds to one.
+const FAILURE_COOLDOWN: Duration = Duration::from_millis(1500);
 /// How long other replicas are preferred after the coordinator has abandoned a request to a node. A request is
 /// abandoned if its deadline passes, or if a hedged request to another replica completes first.
 const ABANDONED_REQUEST_COOLDOWN: Duration = Duration::from_millis(250);
@@ -54,7 +56,10 @@ pub struct NodeClient {
     /// The number of completed requests that any node could have served, such as embedding a query.
     /// The coordinator watches this counter to distinguish a busy node from a frozen node.
     pub completed_any_node_requests: AtomicU64,
-    /// Until this time, other replicas are preferred over this node.
+    /// The number of responses other than timeouts.
+    responses: AtomicU64,
+    pub(crate) recent_reads: RecentReads,
+    /// Until this time, other replicas are preferred over this node. `None` if the node has responded since it was set.
     cooldown_end: Mutex<Option<Instant>>,
 }
 
@@ -91,7 +96,12 @@ impl Drop for InFlightGuard<'_> {
             self.node.failed_requests.fetch_add(1, Ordering::Relaxed);
         }
         if !self.has_response && sent_at.elapsed() > SLOW_REQUEST_THRESHOLD {
-            self.node.start_cooldown(ABANDONED_REQUEST_COOLDOWN);
+            let is_repeated = self.node.cooldown_end.lock().is_some();
+            self.node.start_cooldown(if is_repeated {
+                FAILURE_COOLDOWN
+            } else {
+                ABANDONED_REQUEST_COOLDOWN
+            });
         }
     }
 }
@@ -163,6 +173,7 @@ requests! {
         Read count_group(CountGroupRequest.header) -> CountGroupResponse;
         Write change_duplicates(ChangeDuplicatesRequest.header) -> ChangeDuplicatesResponse;
         Read get_kept_copies(GetKeptCopiesRequest.header) -> GetKeptCopiesResponse;
+        Read get_file_parts(GetFilePartsRequest.header) -> GetFilePartsResponse;
         Read match_images(MatchImagesRequest.header) -> MatchImagesResponse;
         Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
@@ -227,6 +238,11 @@ impl NodeClient {
         )
     }
 
+    /// Returns how often the node has responded. A frozen node's count stands still.
+    pub(crate) fn response_count(&self) -> u64 {
+        self.responses.load(Ordering::Relaxed)
+    }
+
     /// Returns whether the node recently failed or was too slow.
     pub(crate) fn is_in_cooldown(&self) -> bool {
         self.cooldown_end.lock().is_some_and(|until| Instant::now() < until)
@@ -269,7 +285,10 @@ impl NodeClient {
             Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.start_cooldown(FAILURE_COOLDOWN),
             // Leave the cooldown unchanged: the node may be frozen, or the deadline may have been too short.
             Err(failure) if failure.error.reason == Reason::DeadlineExceeded => {}
-            _ => *self.cooldown_end.lock() = None,
+            _ => {
+                self.responses.fetch_add(1, Ordering::Relaxed);
+                *self.cooldown_end.lock() = None;
+            }
         }
         result
     }
@@ -318,6 +337,8 @@ impl NodePool {
             completed_requests: AtomicU64::default(),
             failed_requests: AtomicU64::default(),
             completed_any_node_requests: AtomicU64::default(),
+            responses: AtomicU64::default(),
+            recent_reads: RecentReads::default(),
             cooldown_end: Mutex::default(),
         });
         clients.insert(address.to_owned(), Arc::clone(&client));

@@ -140,6 +140,9 @@ fn add_cluster_routes(table: &mut RouteTable) {
         .rpc::<pb::SetGroupCountRequest, pb::SetGroupCountResponse>()
         .json_route(PUT, "/v1/cluster/group-count");
     table
+        .rpc::<pb::SetReplicationFactorRequest, pb::SetReplicationFactorResponse>()
+        .json_route(PUT, "/v1/cluster/replication-factor");
+    table
         .rpc::<pb::EraseDeletedDataRequest, pb::EraseDeletedDataResponse>()
         .json_route(POST, "/v1/cluster/erasures");
     table

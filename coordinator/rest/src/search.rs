@@ -70,6 +70,11 @@ query_options! {
     parse_negations: bool => parse_negations,
     /// Returns only images that have every word of `keywords`, or else of the query text.
     require_all_words: bool => require_all_words,
+    /// Up to 16 further attributes for keyword search, such as `tag` or `title^3`.
+    #[serde(deserialize_with = "json::list")]
+    text_attributes: Vec<String> => text_attributes,
+    /// Finds and scores the stored images as a subscription with this query would.
+    as_subscription: bool => as_subscription,
     /// The attribute to group by. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
     /// The maximum number of hits per group: 1 to 1000, default 1.

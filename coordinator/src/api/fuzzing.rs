@@ -208,6 +208,10 @@ mod tests {
             group_count: 6,
             ..Default::default()
         });
+        seed!(SetReplicationFactorRequest {
+            replication_factor: 3,
+            ..Default::default()
+        });
         seed!(GetClusterStatusRequest {});
         seed!(EraseDeletedDataRequest { ..Default::default() });
         seed!(GetErasureRequest { erasure_id: 7 });

@@ -10,6 +10,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::session::Session;
 use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
+use omma_proto_internal::SharedList;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
@@ -174,7 +175,7 @@ pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError
 }
 
 /// Finds a job by ID. Jobs of collections that the caller cannot access are reported as not found.
-fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobEntry, ApiError> {
+fn find<'a>(context: &Context, jobs: &'a SharedList<JobEntry>, id: u64) -> Result<&'a JobEntry, ApiError> {
     jobs.iter()
         .find(|job| job.id == id && context.caller.can_access(&job.collection))
         .ok_or_else(|| not_found(id))
@@ -213,7 +214,7 @@ async fn set_state(
 
 /// Converts a job to its public form, and sums the progress of its parts. `all_jobs` and `epoch` must come from the
 /// same cluster map (snapshot of the cluster metadata) as the job. `epoch` is the version of that map.
-fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
+fn to_public(job: &JobEntry, all_jobs: &SharedList<JobEntry>, epoch: u64) -> pb::Job {
     // A read that passes this session token sees all changes that the job has reported so far.
     let mut session = Session::default();
     session.record_cluster_map_epoch(epoch);
@@ -272,7 +273,7 @@ fn skipped_count(job: &JobEntry) -> u64 {
 }
 
 /// Returns the error that keeps a job from making progress, if there is one.
-fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
+fn last_error(job: &JobEntry, all_jobs: &SharedList<JobEntry>) -> Option<String> {
     match job.state() {
         JobState::Failed => Some(job.failure.clone()),
         JobState::Running => {
@@ -317,7 +318,7 @@ mod tests {
                     parts,
                     ..JobEntry::default()
                 },
-                &[],
+                &SharedList::default(),
                 1,
             )
             .time_left

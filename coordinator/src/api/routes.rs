@@ -11,7 +11,7 @@
 use std::sync::LazyLock;
 
 use super::backup::{restore, snapshots};
-use super::cluster::{self, erasure, models, nodes, recovery};
+use super::cluster::{self, erasure, models, nodes, recovery, replication};
 use super::collections::{aliases, deletion, fields, learn, manage as collections, stored_weights};
 use super::images::{delete, ingest, matching, read, update, upsert};
 use super::rpc::table::RpcTable;
@@ -116,6 +116,7 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
     table.idempotent(Admin, nodes::drain, |_| Cluster);
     table.idempotent(Admin, nodes::undrain, |_| Cluster);
     table.idempotent(Admin, nodes::remove, |_| Cluster);
+    table.idempotent(Admin, replication::set_factor, |_| Cluster);
 }
 
 /// Adds the RPCs for collections and aliases.

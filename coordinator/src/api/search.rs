@@ -191,9 +191,13 @@ async fn plan_all(
 
     let plan = |i: usize| async move {
         let inputs = all_inputs[i].as_ref().map_err(ApiError::clone)?;
-        if queries[i].objects.is_some() {
+        let options = [
+            ("objects", queries[i].objects.is_some()),
+            ("as_subscription", queries[i].as_subscription),
+        ];
+        if let Some((name, _)) = options.into_iter().find(|(_, is_set)| *is_set) {
             let problem = "cannot be used in a batch: send this query alone";
-            return Err(ApiError::invalid_field(format!("{}.objects", path(i)), problem));
+            return Err(ApiError::invalid_field(format!("{}.{name}", path(i)), problem));
         }
         let mut plan = search::plan(reader, &path(i), &queries[i], inputs, statistics)
             .await

@@ -5,6 +5,7 @@ mod top_values;
 use std::collections::BTreeMap;
 
 use futures::FutureExt;
+use omma_cluster::attribute_schema;
 use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::attribute_keys::CountKey;
 use omma_common::error::ApiError;
@@ -15,7 +16,7 @@ use omma_proto::v1 as pb;
 use omma_proto_internal::v1 as node;
 
 use self::top_values::MergedCounts;
-use super::hidden;
+use super::first_parts;
 use super::missing::{MissingCounts, fields_used_by};
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -77,6 +78,25 @@ pub(crate) async fn count_by_period(
     Ok(response)
 }
 
+/// Lists the attributes of the images that match `filter`.
+pub(crate) async fn list_attributes(
+    reader: GroupReader<'_>,
+    filter: Option<pb::Filter>,
+) -> Result<pb::AttributeSchema, ApiError> {
+    let context = reader.context;
+    context.cluster().map().await?.check_upgraded("listing attributes")?;
+    let request = node::CountGroupRequest {
+        filter: first_parts::rewrite_filter(reader, filter, &node::GetKeptCopiesRequest::default()).await?,
+        include_schema: true,
+        ..Default::default()
+    };
+    let groups = reader.scatter_or_fail(&request).await?;
+
+    let mut schema = attribute_schema::merge(groups.into_iter().filter_map(|group| group.schema));
+    context.caller.restrict_read(reader.collection.schema(), &mut schema);
+    Ok(schema)
+}
+
 /// Sends the count request to all shard groups, and sums their results.
 async fn count_in_groups(
     reader: GroupReader<'_>,
@@ -87,7 +107,7 @@ async fn count_in_groups(
 ) -> Result<pb::CountImagesResponse, ApiError> {
     // A duplicate only counts as hidden while the copy that was kept in its place exists. That copy may be in another
     // shard group, so the coordinator looks up the kept copies first, and rewrites the filter accordingly.
-    let filter = hidden::rewrite_filter(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
+    let filter = first_parts::rewrite_filter(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
     let request = node::CountGroupRequest {
         filter,
         attributes: attributes.to_vec(),

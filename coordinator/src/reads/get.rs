@@ -160,7 +160,7 @@ async fn read_group(
         deadline = deadline.capped_at(fan_out_timeout(deadline.remaining(), allow_partial));
     }
 
-    let response = reader.send_to_group(group, RetryBudget::independent(deadline), request);
+    let response = reader.send_to_group(group, None, RetryBudget::independent(deadline), request);
     match skipped {
         Some(skipped) => skipped.record(
             group,

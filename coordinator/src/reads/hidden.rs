@@ -5,10 +5,14 @@
 //! group, so the coordinator has to find the orphans. See [`omma_cluster::duplicates::hidden`].
 
 use omma_cluster::duplicates::hidden::{OrphanedKeys, hidden_conditions, mentions_hidden};
-use omma_cluster::duplicates::state::HIDDEN_ATTRIBUTE;
+use omma_cluster::duplicates::state::{CONTENT_KEY_ATTRIBUTE, HIDDEN_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_cluster::file_parts::without_condition;
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, exists};
+use omma_common::filter::{all_of, any_of, exists, is_in};
+use omma_common::limits::MAX_FILTER_VALUES;
+use omma_proto::attributes::integer;
 use omma_proto::v1::Filter;
+use omma_proto::v1::filter::Condition;
 use omma_proto_internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
 
 use crate::router::GroupReader;
@@ -34,6 +38,10 @@ pub(crate) async fn rewrite_filter(
         return Ok(Some(filter));
     }
 
+    let mut other_conditions = Vec::from_iter(requirements.filter.clone());
+    if let Some(Condition::AllOf(list)) = &filter.condition {
+        other_conditions.extend(list.filters.iter().filter(|part| !mentions_hidden(part)).cloned());
+    }
     for occurrence in hidden_conditions(&mut filter) {
         let mut request = GetKeptCopiesRequest::default();
         if occurrence.is_negated {
@@ -44,9 +52,14 @@ pub(crate) async fn rewrite_filter(
                 .filter
                 .take()
                 .into_iter()
-                .chain(occurrence.kept_copy_filter)
+                // A file is hidden as a whole, so any of its frames or pages can be the kept copy.
+                .chain(occurrence.kept_copy_filter.map(without_condition))
                 .collect();
             request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
+        }
+        if request.filter.is_none() && !other_conditions.is_empty() {
+            let candidates = without_condition(all_of(other_conditions.clone()));
+            request.filter = Box::pin(related_copies(reader, candidates)).await?;
         }
 
         let missing_kept_copies = Box::pin(find_missing_kept_copies(reader, &request)).await?;
@@ -64,6 +77,21 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
     };
     let pages = reader.scatter_auxiliary(&request).await?;
     Ok(pages.iter().any(|page| !page.images.is_empty()))
+}
+
+/// Returns a filter for the marked images among `candidates` and their kept copies, which can be anywhere, so that a
+/// small read need not examine all duplicates. Returns `None` if they are too many.
+async fn related_copies(reader: GroupReader<'_>, candidates: Filter) -> Result<Option<Filter>, ApiError> {
+    let request = GetKeptCopiesRequest {
+        filter: Some(all_of([candidates, exists(HIDDEN_ATTRIBUTE)])),
+        ..Default::default()
+    };
+    let responses = reader.scatter_auxiliary(&request).await?;
+    let selections = responses.iter().flat_map(|response| &response.selections);
+    let keys = selections.flat_map(|keys| &keys.referenced).copied().map(integer);
+    let has_key = |attribute| is_in(attribute, keys.clone());
+    let are_few = keys.clone().nth(MAX_FILTER_VALUES).is_none();
+    Ok(are_few.then(|| any_of([KEPT_COPY_ATTRIBUTE, CONTENT_KEY_ATTRIBUTE].map(has_key))))
 }
 
 /// Finds the kept copies that marked images refer to, but that do not exist or do not satisfy `request`. Each kept copy

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_cluster::file_parts::without_condition;
 use omma_cluster::schema::Schema;
 use omma_cluster::schema::built_in::LAST_RESERVED_ID;
 use omma_cluster::uid::CollectionUid;
@@ -22,7 +23,7 @@ use prost::Message;
 
 use super::missing::{MissingCounts, fields_used_by};
 use super::unknown_attributes::AttributeHints;
-use super::{hidden, pages, unknown_attributes};
+use super::{first_parts, pages, unknown_attributes};
 use crate::access::Scope;
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -84,7 +85,7 @@ pub(crate) async fn read_page(
         }
     };
 
-    let filter = filter::validate("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
+    let filter = filter::validate_for_listing("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let page_size = pages::validate_page_size(request.page_size)?;
     let reader = GroupReader {
         context,
@@ -98,7 +99,7 @@ pub(crate) async fn read_page(
         ..Default::default()
     };
     let group_request = node::ListGroupRequest {
-        filter: hidden::rewrite_filter(reader, filter, &kept_copy_requirements).await?,
+        filter: first_parts::rewrite_filter(reader, filter.clone(), &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         sorts_whole_strings: true,
@@ -128,8 +129,9 @@ pub(crate) async fn read_page(
     let found_nothing = images.is_empty() && next_page_token.is_empty();
     // Images without the sort attribute are not listed, so it acts as another filter.
     let sort_filter = sort_attribute.filter(|name| !name.is_empty()).map(exists);
+    let filter = filter.map(without_condition);
     let unmatched_filters: Vec<&Filter> = if found_nothing {
-        group_request.filter.iter().chain(&sort_filter).collect()
+        filter.iter().chain(&sort_filter).collect()
     } else {
         Vec::new()
     };

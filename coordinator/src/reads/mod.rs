@@ -5,6 +5,7 @@
 
 pub(crate) mod any_node;
 pub(crate) mod count;
+mod first_parts;
 pub(crate) mod get;
 pub(crate) mod hidden;
 pub(crate) mod list;

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use omma_cluster::schema::built_in::THUMBNAIL;
+use omma_cluster::schema::built_in::{COLORS_NAME, THUMBNAIL};
 use omma_cluster::schema::{FieldView, values};
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::{all_of, not};
+use omma_common::filter::{all_of, any_of, exists, not};
 use omma_common::vector;
 use omma_nodes::node_client::NodeRequest;
 use omma_proto::v1::weighted_target::Target;
@@ -190,7 +190,9 @@ impl<'a> QueryEncoder<'a> {
                 });
             }
             if let Some(colors) = details.color_condition {
-                color_conditions.push(if target.weight < 0.0 { not(colors) } else { colors });
+                // An image whose colors are unknown passes, whether the color is wanted or not.
+                let lacks = |colors| any_of([not(colors), not(exists(COLORS_NAME))]);
+                color_conditions.push(if target.weight < 0.0 { lacks(colors) } else { colors });
             }
             merged_details.unknown_words.extend(details.unknown_words);
             merged_details.common_words.extend(details.common_words);

@@ -51,7 +51,8 @@ impl QueryInputs {
     /// # Errors
     /// Fails if the targets, the keywords or the text weight are invalid.
     pub(crate) fn new(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Self, ApiError> {
-        let collection = reader.collection;
+        validate::text_attributes(&format!("{path}.text_attributes"), &query.text_attributes)?;
+        let collection = &*keywords::with_attributes_of(query, reader.collection);
         let mut targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
         let text_weight = validate::text_weight(&format!("{path}.text_weight"), query.text_weight)?;
         let date = query
@@ -79,55 +80,6 @@ impl QueryInputs {
             inputs.add_keywords(collection, path, query, keywords, text_weight)?;
         }
         Ok(inputs)
-    }
-
-    /// Validates the query of a subscription, and analyzes no keywords.
-    ///
-    /// # Errors
-    /// Fails if a target is invalid, or excludes a word. Embedding that word would have the opposite effect.
-    pub(super) fn semantic_only(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Self, ApiError> {
-        let targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
-        let has_exclusions = |text: &str| !find_exclusions(text).is_empty();
-        if let Some(target) = targets
-            .iter()
-            .find(|target| positive_text(target).is_some_and(has_exclusions))
-        {
-            return Err(ApiError::invalid_field(
-                target.path.clone(),
-                "cannot exclude words in a subscription: use a filter such as not title has words '…'",
-            ));
-        }
-        Ok(Self {
-            targets,
-            ..Self::default()
-        })
-    }
-
-    /// Adds the words of the text targets as keywords, for the attributes that an image has while it is written.
-    ///
-    /// # Errors
-    /// Fails if the keywords are invalid.
-    pub(super) fn add_keywords_for_writes(
-        &mut self,
-        collection: &Collection,
-        path: &str,
-        query: &pb::Query,
-    ) -> Result<(), ApiError> {
-        let text_weight = 1.0;
-        self.add_keywords(
-            collection,
-            path,
-            query,
-            self.keywords_from_targets(Vec::new()),
-            text_weight,
-        )?;
-        if let Some(keywords) = &mut self.keywords {
-            let source = |name: &str| collection.schema().field_by_attribute(name);
-            let attributes = &mut keywords.query.attributes;
-            attributes.retain(|attribute| source(&attribute.name).is_none_or(|field| !field.is_background()));
-        }
-        self.keywords.take_if(|keywords| keywords.query.attributes.is_empty());
-        Ok(())
     }
 
     /// Returns the keywords as they were analyzed, before any statistics are applied.
@@ -353,7 +305,7 @@ fn text_share(targets: &[QueryTarget]) -> f32 {
 }
 
 /// Returns the excluded words and phrases of `text`, with their minus signs and quotation marks.
-fn find_exclusions(text: &str) -> Vec<&str> {
+pub(super) fn find_exclusions(text: &str) -> Vec<&str> {
     let exclusions = parse_clauses(text).into_iter().filter(|clause| clause.is_excluded);
     exclusions.map(|clause| &text[clause.span]).collect()
 }

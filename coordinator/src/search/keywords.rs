@@ -1,9 +1,12 @@
 //! Adds keyword search to a plan: the words of the query are matched against file names, attributes and OCR text.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use omma_cluster::plan;
+use omma_cluster::schema::FieldView;
 use omma_nodes::cluster_map::Collection;
+use omma_proto::v1::Query;
 use omma_proto_internal::v1::{Bonus, GroupHit, KeywordAttribute, KeywordQuery, KeywordStatistics, ScoreScale};
 use omma_text::{HYBRID_MIN_SCORE, QueryAnalyzer, Scorer, tokenize};
 
@@ -107,6 +110,26 @@ pub(super) fn score_span(plan: &Plan) -> f32 {
     }
     plan.scale
         .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score)
+}
+
+/// Returns `collection` with the text attributes that apply to `query`.
+pub(super) fn with_attributes_of<'a>(query: &Query, collection: &'a Collection) -> Cow<'a, Collection> {
+    let mut entries = query.text_attributes.clone();
+    // A subscription sees an image while it is written, before any job has run.
+    if query.as_subscription {
+        let fields = collection.schema().user_fields().filter(|field| field.is_background());
+        entries.extend(
+            fields
+                .flat_map(FieldView::attribute_names)
+                .map(|name| format!("{name}^0")),
+        );
+    }
+
+    let mut collection = Cow::Borrowed(collection);
+    if !entries.is_empty() {
+        collection.to_mut().entry.text_attributes.append(&mut entries);
+    }
+    collection
 }
 
 /// Returns an analyzer with the languages, synonyms and text attributes of a collection.

@@ -11,7 +11,7 @@
 //!    records the durations and counters for `Query.explain`.
 //! 3. `response` and `page` build the response, and `token` encodes the position of the next page.
 //!
-//! `objects` adds a plan for each object in a query image.
+//! `objects` adds a plan for each object in a query image, and `subscription` plans the query of a subscription.
 
 mod boosts;
 mod combine;
@@ -40,6 +40,7 @@ mod retrievers;
 mod stages;
 mod statistics;
 mod steps;
+mod subscription;
 mod text_boosts;
 mod token;
 
@@ -48,12 +49,13 @@ pub(crate) use self::executor::execute;
 pub(crate) use self::inputs::QueryInputs;
 pub(crate) use self::options::SearchOptions;
 pub(crate) use self::plan::Plan;
-pub(crate) use self::planner::{plan, plan_page, plan_subscription};
+pub(crate) use self::planner::{plan, plan_page};
 pub(crate) use self::projection::is_uncalibrated_projection;
 pub(crate) use self::recommend::recommend;
 pub(crate) use self::relevance::relevance;
 pub(crate) use self::stages::Threshold;
 pub(crate) use self::statistics::StatisticsSource;
+pub(crate) use self::subscription::plan_subscription;
 pub(crate) use self::token::PageToken;
 
 /// The maximum number of queries or inputs of one request that are encoded or fetched concurrently.

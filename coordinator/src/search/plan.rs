@@ -39,7 +39,7 @@ pub(crate) struct Plan {
     /// The words of the query that the model does not know.
     pub(crate) unknown_words: Vec<String>,
     /// The date ("in 2019") and the negation ("without a hat") that were parsed from the query text.
-    pub(super) parsed_query: Option<ParsedQuery>,
+    pub(crate) parsed_query: Option<ParsedQuery>,
     /// The number of boosts at the end of `query.boosts` that follow from the query text. See [`super::text_boosts`].
     pub(super) text_boost_count: usize,
     /// The BM25 statistics with which the keywords are scored, for the token of the next page.

@@ -19,7 +19,7 @@ use super::inputs::QueryInputs;
 use super::plan::ResultSetPlan;
 use super::stages::{Diversify, DropHidden, MergeMoments, QueryStages, Verify};
 use super::statistics::StatisticsSource;
-use super::{PageToken, Plan, SearchOptions, Threshold, boosts, keywords};
+use super::{PageToken, Plan, SearchOptions, Threshold, boosts, keywords, plan_subscription};
 use crate::reads::hidden;
 use crate::router::GroupReader;
 
@@ -35,9 +35,13 @@ pub(crate) async fn plan_page(
     query: &pb::Query,
     token: &PageToken,
 ) -> Result<Plan, ApiError> {
-    let inputs = QueryInputs::new(reader, "query", query)?;
-    let statistics = StatisticsSource::new([&inputs], options).resume(token.keyword_statistics.as_deref());
-    let mut plan = plan(reader, "query", query, &inputs, &statistics).await?;
+    let mut plan = if query.as_subscription {
+        Box::pin(plan_subscription(reader, "query", query)).await?
+    } else {
+        let inputs = QueryInputs::new(reader, "query", query)?;
+        let statistics = StatisticsSource::new([&inputs], options).resume(token.keyword_statistics.as_deref());
+        plan(reader, "query", query, &inputs, &statistics).await?
+    };
     plan.start_at(token);
     Ok(plan)
 }
@@ -59,32 +63,8 @@ pub(crate) async fn plan(
     Ok(plan)
 }
 
-/// Builds the plan of a subscription, which is a stored query that future images are matched against. The plan names
-/// none of the collection's current images, and no date is parsed.
-///
-/// It has keywords only if `may_use_keywords` is set and the collection is like a catalog. Elsewhere they would mostly
-/// find file names by chance, and every write would have to analyze its text for each subscription.
-pub(crate) async fn plan_subscription(
-    reader: GroupReader<'_>,
-    path: &str,
-    query: &pb::Query,
-    may_use_keywords: bool,
-) -> Result<Plan, ApiError> {
-    let mut inputs = QueryInputs::semantic_only(reader, path, query)?;
-    let semantic_plan = Box::pin(build_plan(reader, path, query, &inputs, &StatisticsSource::default())).await?;
-    if may_use_keywords && semantic_plan.scale.is_some() {
-        inputs.add_keywords_for_writes(reader.collection, path, query)?;
-    }
-    if inputs.keyword_query().is_none() {
-        return Ok(semantic_plan);
-    }
-
-    let statistics = StatisticsSource::new([&inputs], SearchOptions::new(false, &[], false)?);
-    let plan = Box::pin(build_plan(reader, path, query, &inputs, &statistics)).await?;
-    Ok(if plan.has_complete_text { plan } else { semantic_plan })
-}
-
-async fn build_plan(
+/// Builds a plan whose filter does not yet account for the kept copies of hidden duplicates.
+pub(super) async fn build_plan(
     reader: GroupReader<'_>,
     path: &str,
     query: &pb::Query,
@@ -143,6 +123,7 @@ struct QueryOptions {
     diversity: f32,
     collapse: Option<Collapse>,
     include_hidden: bool,
+    as_subscription: bool,
     boosts: Vec<pb::Boost>,
     result_set: ResultSetOptions,
     /// Whether the query asks for a total, facets or sorting.
@@ -162,6 +143,7 @@ impl QueryOptions {
             diversity: validate::diversity(&field_path("diversity"), query.diversity)?,
             collapse: resolve_collapse(reader, path, query)?,
             include_hidden: query.include_hidden,
+            as_subscription: query.as_subscription,
             boosts: validate::boosts(&field_path("boosts"), &query.boosts, types)?,
             result_set: validate::result_set(path, query)?,
             needs_result_set: ResultSetOptions::are_requested_by(query),
@@ -188,6 +170,14 @@ impl QueryOptions {
     ) -> Result<QueryStages, ApiError> {
         let is_crop = targets.iter().any(|target| target.crop.is_some());
         let threshold = self.threshold(path, hybrid_plan)?;
+        // A subscription judges each image by its score alone.
+        if self.as_subscription {
+            return Ok(QueryStages {
+                threshold,
+                ..QueryStages::default()
+            });
+        }
+
         let plan = &mut hybrid_plan.plan;
         Ok(QueryStages {
             drop_hidden: DropHidden::new(self.include_hidden, self.filter.as_ref()),

@@ -189,7 +189,7 @@ async fn jobs_are_scoped_to_collections_and_only_admins_can_cancel_backfills() {
     };
     {
         let metadata = &mut cluster.state.lock().metadata;
-        metadata.jobs = vec![job(1, "here"), job(2, "there")];
+        metadata.jobs = vec![job(1, "here"), job(2, "there")].into();
         metadata.version += 1;
     }
 

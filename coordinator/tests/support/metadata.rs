@@ -44,6 +44,7 @@ impl MetadataService for FakeNode {
             model_traits: Default::default(),
             sources: Vec::new(),
             saved_response: None,
+            changes: None,
         }))
     }
 

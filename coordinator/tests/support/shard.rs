@@ -267,6 +267,13 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 
+    async fn get_file_parts(
+        &self,
+        _: Request<node::GetFilePartsRequest>,
+    ) -> Result<Response<node::GetFilePartsResponse>, Status> {
+        Err(Status::unimplemented("tested with real shard nodes"))
+    }
+
     async fn get_kept_copies(
         &self,
         _: Request<node::GetKeptCopiesRequest>,

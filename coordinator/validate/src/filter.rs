@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate as validate;
 use omma_cluster::duplicates::hidden::count_hidden_conditions;
+use omma_cluster::file_parts::{FIRST_OF_FILE, without_condition};
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, convert_condition, not, parse_with};
@@ -36,6 +37,22 @@ pub fn validate(
         root_path: path,
         types,
         max_bytes: MAX_FILTER_BYTES,
+        ..FilterValidator::default()
+    }
+    .run(filter)
+}
+
+/// Validates the filter of a list or a count, which may also select one image of each file.
+pub fn validate_for_listing(
+    path: &str,
+    filter: Option<&Filter>,
+    types: &[AttributeDeclaration],
+) -> Result<Option<Filter>, ApiError> {
+    FilterValidator {
+        root_path: path,
+        types,
+        max_bytes: MAX_FILTER_BYTES,
+        is_for_listing: true,
         ..FilterValidator::default()
     }
     .run(filter)
@@ -133,6 +150,7 @@ struct FilterValidator<'a> {
     types: &'a [AttributeDeclaration],
     max_bytes: usize,
     is_for_write: bool,
+    is_for_listing: bool,
     condition_count: usize,
     value_count: usize,
     total_bytes: usize,
@@ -154,7 +172,25 @@ impl FilterValidator<'_> {
             },
             |count| format!("has {count} conditions on being hidden"),
         )?;
+        if let Some(filter) = &parsed_filter {
+            self.check_first_of_file(filter)?;
+        }
         Ok(parsed_filter)
+    }
+
+    /// Rejects each use of [`FIRST_OF_FILE`] that the coordinator would not resolve, and that would thus match nothing.
+    fn check_first_of_file(&self, filter: &Filter) -> Result<(), ApiError> {
+        let has_condition = |filter: &Filter| find_attribute(filter, |name| name == FIRST_OF_FILE).is_some();
+        let problem = if !has_condition(filter) {
+            return Ok(());
+        } else if !self.is_for_listing {
+            format!("has {FIRST_OF_FILE}, which only lists and counts support")
+        } else if has_condition(&without_condition(filter.clone())) {
+            format!("may only have `{FIRST_OF_FILE} = true`, once and without `not`")
+        } else {
+            return Ok(());
+        };
+        Err(ApiError::invalid_field(self.root_path, problem))
     }
 
     fn check_bytes(&self, bytes: usize) -> Result<(), ApiError> {

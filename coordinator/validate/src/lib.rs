@@ -27,6 +27,7 @@ mod reads;
 mod result_set;
 mod settings;
 mod source_settings;
+pub mod subscription;
 mod targets;
 pub mod updates;
 mod values;

@@ -1,17 +1,28 @@
 #!/bin/sh
-# Drains or undrains shard pods, from the highest ordinal down. Skips pods that are already in the desired state.
+# Drains or undrains shard pods, from the highest ordinal down. Skips pods that are already in the desired state. Or
+# sets the replication factor.
 #
 # Environment:
-#   ACTION      drain, undrain, or reject, which fails if a pod would have to be drained
+#   ACTION      drain, undrain, replicate, or reject, which fails if a pod would have to be drained
 #   PODS        the prefix of the pod names
 #   FROM        for drain and reject: the first ordinal
 #   PEERS       optional: the addresses of the current pods, separated by commas
-#   STATE_FILE  for undrain: a file with the first ordinal that the hooks have drained
+#   STATE_FILE  for undrain: a file with the first ordinal that the hooks have drained; for replicate: with the last factor
 #   BELOW       the end of the range of ordinals (exclusive)
+#   REPLICATION the value of cluster.replication
 #
 # Every error must fail the Job, because removing an undrained pod loses its data. Avoid pipes, which hide errors.
 set -eu
 work=${WORK:-/tmp}
+if [ "$ACTION" = replicate ]; then
+    [ ! -e "$STATE_FILE" ] || [ "$(cat "$STATE_FILE")" != "$REPLICATION" ] || { echo "replicate: no change"; exit 0; }
+    # New shard pods may not have joined yet, and old coordinators may still be running.
+    for _ in $(seq 30); do
+        ! omma cluster replication "$REPLICATION" --no-wait || exit 0
+        sleep "${PAUSE:-10}"
+    done
+    exit 1
+fi
 if [ "$ACTION" = undrain ]; then
     FROM=$BELOW
     [ ! -e "$STATE_FILE" ] || FROM=$(cat "$STATE_FILE")
@@ -36,6 +47,11 @@ jq -r --arg pods "$PODS" --argjson from "$FROM" --argjson below "$BELOW" --arg a
     | select(.ordinal >= $from and .ordinal < $below)
     | "\(.ordinal) \(.address)"' "$work/status" > "$work/unsorted"
 sort -rn "$work/unsorted" > "$work/nodes"
+# The remaining pods must be able to hold all replicas of a group.
+factor=$(jq '.replication_factor // 0' "$work/status")
+if [ "$ACTION" = drain ] && [ -s "$work/nodes" ] && [ "$factor" -gt "$FROM" ]; then
+    omma cluster replication "$REPLICATION"
+fi
 while read -r ordinal address; do
     if [ "$ACTION" = reject ]; then
         echo "$PODS-$ordinal holds data and would be removed. First run: omma cluster drain $address" >&2

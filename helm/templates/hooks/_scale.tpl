@@ -1,9 +1,10 @@
-{{/* A job that drains or undrains shard pods: (dict "root" . "name" "drain" "on" HOOK "from" ORDINAL "below" ORDINAL).
-     When it undrains, the first ordinal comes from the ConfigMap below. With "mayRemoveNothing", it accepts a cluster
+{{/* A job that runs an action of scale.sh: (dict "root" . "name" "drain" "on" HOOK "from" ORDINAL "below" ORDINAL).
+     To undrain or replicate, it reads the ConfigMap below. With "mayRemoveNothing", it accepts a cluster
      that is down if it has no surplus pods. */}}
 {{- define "omma.scaleJob" -}}
 {{- $name := printf "%s-%s" (include "omma.fullname" .root) .name -}}
 {{- $context := dict "root" .root "component" "cli" "values" .root.Values.cli -}}
+{{- $stateKey := get (dict "undrain" "from" "replicate" "replication") .name -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -23,7 +24,7 @@ metadata:
   labels:
     {{- include "omma.labels" $context | nindent 4 }}
   annotations:
-    {{- include "omma.hook" (dict "on" .on "weight" 0) | nindent 4 }}
+    {{- include "omma.hook" (dict "on" .on "weight" (.weight | default 0)) | nindent 4 }}
 spec:
   backoffLimit: 2
   activeDeadlineSeconds: {{ .root.Values.shard.drainTimeoutSeconds }}
@@ -46,22 +47,25 @@ spec:
             - name: PEERS
               valueFrom: {configMapKeyRef: {name: {{ include "omma.peers" .root }}, key: peers, optional: true}}
             {{- end }}
-            {{- if ne .name "undrain" }}
-            - {name: FROM, value: {{ .from | quote }}}
+            {{- if $stateKey }}
+            - {name: STATE_FILE, value: /drained/{{ $stateKey }}}
             {{- else }}
-            - {name: STATE_FILE, value: /drained/from}
+            - {name: FROM, value: {{ .from | quote }}}
             {{- end }}
-            - {name: BELOW, value: {{ .below | quote }}}
+            {{- with .below }}
+            - {name: BELOW, value: {{ . | quote }}}
+            {{- end }}
+            - {name: REPLICATION, value: {{ .root.Values.cluster.replication | quote }}}
           volumeMounts:
             - {name: scripts, mountPath: /scripts, readOnly: true}
-            {{- if eq .name "undrain" }}
+            {{- if $stateKey }}
             - {name: drained, mountPath: /drained, readOnly: true}
             {{- end }}
             {{- include "omma.cliMounts" .root | nindent 12 }}
       volumes:
         - name: scripts
           configMap: {name: {{ $name }}}
-        {{- if eq .name "undrain" }}
+        {{- if $stateKey }}
         - name: drained
           configMap: {name: {{ include "omma.drainStateName" .root }}, optional: true}
         {{- end }}
@@ -70,8 +74,8 @@ spec:
 
 {{- define "omma.drainStateName" -}}{{ include "omma.fullname" . }}-drained{{- end -}}
 
-{{/* A ConfigMap with the first ordinal that hooks have drained: (dict "root" . "on" HOOK "weight" 0 "from" ORDINAL). It
-     is kept until a hook replaces it. */}}
+{{/* A ConfigMap with the first ordinal that hooks have drained, and the replication factor that they have set:
+     (dict "root" . "on" HOOK "weight" 0 "from" ORDINAL "replication" FACTOR). It is kept until a hook replaces it. */}}
 {{- define "omma.drainState" -}}
 apiVersion: v1
 kind: ConfigMap
@@ -85,6 +89,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 data:
   from: {{ .from | quote }}
+  replication: {{ .replication | quote }}
 {{- end -}}
 
 {{/* Number of shard pods that hooks have not drained: all, or fewer after an interrupted upgrade or rollback. Like
@@ -95,4 +100,15 @@ data:
 {{- $note := lookup "v1" "ConfigMap" .Release.Namespace (include "omma.drainStateName" .) -}}
 {{- min $current (dig "data" "from" $current $note | int) -}}
 {{- else -}}{{ $current }}{{- end -}}
+{{- end -}}
+
+{{/* The last cluster.replication that took effect, or "unknown" after an interrupted change or without access to Kubernetes. */}}
+{{- define "omma.appliedReplication" -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
+{{- $applied := dig "data" "replication" "unknown" (lookup "v1" "ConfigMap" .Release.Namespace (include "omma.peers" .)) -}}
+{{- /* The chart of version 0.1.0 has the value in the pods' environment. */ -}}
+{{- range dig "spec" "template" "spec" "containers" list $statefulSet -}}
+{{- range .env -}}{{- if eq .name "OMMA_REPLICATION" -}}{{- $applied = .value | default $applied -}}{{- end -}}{{- end -}}
+{{- end -}}
+{{- dig "data" "replication" $applied (lookup "v1" "ConfigMap" .Release.Namespace (include "omma.drainStateName" .)) -}}
 {{- end -}}

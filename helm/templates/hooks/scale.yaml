@@ -24,11 +24,16 @@ revision.
 ---
 # Reactivates the remaining pods that a hook has drained. Manually drained nodes stay drained.
 {{ include "omma.scaleJob" (dict "root" . "name" "undrain" "on" (ternary "post-upgrade,post-rollback" "post-rollback" $scalesUp) "below" $desired) }}
+{{- $replication := toString .Values.cluster.replication }}
+{{- $changesReplication := and (ne $current 0) (ne (include "omma.appliedReplication" .) $replication) }}
+---
+# Sets the replication factor if this revision changes it. Otherwise, one that was set by hand stays.
+{{ include "omma.scaleJob" (dict "root" . "name" "replicate" "on" (ternary "post-upgrade,post-rollback" "post-rollback" $changesReplication) "weight" 1) }}
 {{- if gt $current 0 }}
 ---
 # Records what will be drained, so that the next upgrade or rollback knows it even if this one is interrupted.
-{{ include "omma.drainState" (dict "root" . "on" "pre-upgrade" "weight" -6 "from" (min $inUse $desired)) }}
+{{ include "omma.drainState" (dict "root" . "on" "pre-upgrade" "weight" -6 "from" (min $inUse $desired) "replication" (ternary "unknown" $replication $changesReplication)) }}
 {{- end }}
 ---
 # Records the final state.
-{{ include "omma.drainState" (dict "root" . "on" "post-upgrade,post-rollback" "weight" 5 "from" $desired) }}
+{{ include "omma.drainState" (dict "root" . "on" "post-upgrade,post-rollback" "weight" 5 "from" $desired "replication" $replication) }}

@@ -41,7 +41,10 @@
 {{- fail (printf "The chart does not know the model %s. Name one of %s, or /models/FOLDER of models.volume. models.extra also takes repositories, as OWNER/NAME." . (join ", " $names)) -}}
 {{- end -}}
 {{- end -}}
-{{- include "omma.checkModelMemory" (dict "root" . "models" $all "known" $known) -}}
+{{- include "omma.checkModelMemory" (dict "root" . "values" .Values.shard "models" $all "known" $known) -}}
+{{- if .Values.readReplicas.enabled -}}
+{{- include "omma.checkModelMemory" (dict "root" . "values" (include "omma.readReplicaValues" . | fromJson) "models" $all "known" $known) -}}
+{{- end -}}
 {{- include "omma.checkModelDisk" (dict "root" . "models" $all "known" $known) -}}
 {{- include "omma.checkDefaultModel" . -}}
 {{- end -}}
@@ -62,7 +65,7 @@ A pod whose default model differs from the running pods' would never become read
 
 {{/* A node gives its models half of --memory-limit-mib, which is a quarter of the pod's limit unless the user sets the flag. */}}
 {{- define "omma.checkModelMemory" -}}
-{{- $shard := .root.Values.shard -}}
+{{- $shard := .values -}}
 {{- $precision := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
 {{- if and $shard.gpu.enabled (eq $precision "float") -}}{{- $precision = "gpu" -}}{{- end -}}
 {{- $needed := 0 -}}
@@ -73,9 +76,9 @@ A pod whose default model differs from the running pods' would never become read
 {{- $needed = add $needed (dig . $mib $.root.Values.models.memoryMib) -}}
 {{- end -}}
 {{- $override := include "omma.overrideValue" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
-{{- $limit := $override | default (include "omma.shardMemoryMib" .root) | int64 -}}
+{{- $limit := $override | default (include "omma.shardMemoryMib" (dict "values" $shard)) | int64 -}}
 {{- if and $limit (gt (mul $needed 2) $limit) -}}
-{{- $advice := ternary (printf "shard.resources.limits.memory to at least %dMi" (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $override) -}}
+{{- $advice := ternary (printf "%s.resources.limits.memory to at least %dMi" ($shard.key | default "shard") (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $override) -}}
 {{- fail (printf "The models (%s) need %d MiB of memory, but a shard node has %d MiB for models. Raise %s." (join ", " .models) $needed (div $limit 2) $advice) -}}
 {{- end -}}
 {{- end -}}

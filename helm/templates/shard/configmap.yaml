@@ -10,3 +10,5 @@ data:
   {{- $peers = append $peers (include "omma.shardAddress" (dict "root" $ "ordinal" $ordinal)) }}
   {{- end }}
   peers: {{ join "," $peers | quote }}
+  groups: {{ .Values.cluster.groups | quote }}
+  replication: {{ .Values.cluster.replication | quote }}

@@ -10,7 +10,8 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "omma.selector" $context | nindent 4 }}
+    {{- /* A selector cannot list two components. Only pods with this Service as their subdomain get a name from it. */}}
+    {{- include "omma.selector" (ternary (dict "root" .) $context .Values.readReplicas.enabled) | nindent 4 }}
   ports:
     - {name: peer, port: 7701, targetPort: peer}
 ---

@@ -15,6 +15,7 @@ import urllib.request
 from typing import NamedTuple
 
 from . import plot
+from .capacity import measure_capacity
 from .cluster import IDLE_TIMEOUT, INDEXING_TIMEOUT, WORK, Cluster, cpu_seconds
 from .table import print_header, print_row
 
@@ -274,6 +275,7 @@ BENCHMARKS = {
     "churn": measure_churn,
     "full": measure_memory_limit,
     "groups": measure_shard_groups,
+    "capacity": measure_capacity,
     "text": measure_text_memory,
     "writes": measure_single_writes,
 }

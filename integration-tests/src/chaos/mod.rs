@@ -14,6 +14,7 @@ pub mod final_checks;
 pub mod inject;
 pub mod load;
 mod resharding;
+pub mod scaling;
 pub mod schedule;
 pub mod values;
 
@@ -92,15 +93,38 @@ pub fn cluster_options(name: &str) -> ClusterOptions {
 
 /// Starts a cluster, injects faults under load, and runs all checks. Errors include the seed and the fault schedule.
 pub async fn run(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report> {
-    let draw = if chaos.only_kills { random_kills } else { random_faults };
-    let events = draw(chaos.seed, cluster.shard_nodes, cluster.groups, chaos.duration);
-    let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(cluster).await?;
-    let outcome = run_and_check(&cluster, chaos, &events).await;
+    run_with(&cluster, chaos, async { Ok(()) }).await
+}
+
+/// Like [`run`], with a read replica among the victims, and while the replication factor goes up and down.
+pub async fn run_with_scaling(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report> {
+    let mut cluster = Cluster::start_large(cluster).await?;
+    cluster.add_read_replica()?;
+    let report = run_with(&cluster, chaos, scaling::change_replication(&cluster, chaos.duration)).await?;
+    scaling::wait_for_read_replicas(&cluster).await?;
+    Ok(report)
+}
+
+/// Runs a chaos test in which an operator makes `changes` during the faults.
+async fn run_with(
+    cluster: &Cluster,
+    chaos: &ChaosOptions,
+    changes: impl Future<Output = Result<()>>,
+) -> Result<Report> {
+    let draw = if chaos.only_kills { random_kills } else { random_faults };
+    let events = draw(chaos.seed, cluster.nodes(), cluster.shape().groups, chaos.duration);
+    let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
+    let outcome = run_and_check(cluster, chaos, &events, changes).await;
     outcome.with_context(|| format!("{}={}, faults:{schedule}\n", crate::vectors::SEED_VARIABLE, chaos.seed))
 }
 
-async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]) -> Result<Report> {
+async fn run_and_check(
+    cluster: &Cluster,
+    chaos: &ChaosOptions,
+    events: &[Event],
+    changes: impl Future<Output = Result<()>>,
+) -> Result<Report> {
     let clients = (0..cluster.coordinators())
         .map(|i| cluster.coordinator_client(i))
         .collect::<Result<Vec<_>>>()?;
@@ -122,7 +146,7 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
         image_collection: Some(IMAGE_COLLECTION.to_owned()),
     };
     let load = Load::start(&clients, &options);
-    let faults = inject::run_faults(cluster, events).await?;
+    let (faults, ()) = tokio::try_join!(inject::run_faults(cluster, events), changes)?;
     let started_at = Instant::now();
     inject::end_all(cluster)?;
     load.wait_for(100, CONVERGENCE_TIMEOUT)

@@ -161,9 +161,18 @@ impl Cluster {
 
     /// Starts one more node, which joins the cluster; returns its index.
     pub fn add_node(&mut self) -> Result<usize> {
+        self.add_node_with(&self.options.clone())
+    }
+
+    /// Starts a read replica, and returns its index. For faults and logs, it is a shard node like any other.
+    pub fn add_read_replica(&mut self) -> Result<usize> {
+        self.add_node_with(&self.options.clone().shard_flags(&["--read-replica"]))
+    }
+
+    fn add_node_with(&mut self, options: &ClusterOptions) -> Result<usize> {
         let node = self.shards.len();
         let address = addresses(1)?.remove(0);
-        let shard = shard(&self.options, &self.paths, self.network.as_mut(), node, &address)?;
+        let shard = shard(options, &self.paths, self.network.as_mut(), node, &address)?;
         shard.process.start()?;
         self.shards.push(shard);
         Ok(node)

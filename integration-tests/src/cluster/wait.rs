@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use omma_proto::v1::GetClusterStatusResponse;
 use tokio::time::Instant;
 use tonic_health::pb::HealthCheckRequest;
@@ -49,6 +49,20 @@ impl Cluster {
         self.wait("caught up", timeout, async |cluster: &Self| {
             let status = cluster.status().await?;
             not_caught_up(&status, cluster.shape(), MAX_LAG).map_or(Ok(status), |reason| Err(anyhow!(reason)))
+        })
+        .await
+    }
+
+    /// Waits until the cluster has `count` read replicas, each of which is reachable and serves all shard groups.
+    pub async fn wait_for_read_replicas(&self, count: usize, timeout: Duration) -> Result<()> {
+        self.wait_until("the read replicas serve", timeout, async |_, status| {
+            let group_count = status.groups.len() as u32 - 1;
+            let nodes = &status.read_replicas;
+            let all_serve = nodes
+                .iter()
+                .all(|node| node.reachable && node.replica_count == group_count);
+            ensure!(nodes.len() == count && all_serve, "{nodes:?}");
+            Ok(())
         })
         .await
     }

@@ -9,6 +9,7 @@
 //! OMMA_CHAOS_RUNS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_jobs
 //! OMMA_CHAOS_RUNS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_subscriptions
 //! OMMA_CHAOS_RUNS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_feeds
+//! OMMA_CHAOS_RUNS=10 cargo test --workspace --test cluster -- --ignored --nocapture many_scalings
 //! OMMA_KILLS=1000 cargo test --workspace --test cluster -- --ignored --nocapture many_kills
 //! ```
 
@@ -16,7 +17,9 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use omma_integration_tests::chaos::{ChaosOptions, Report, backfill, cluster_options, events, feed, run};
+use omma_integration_tests::chaos::{
+    ChaosOptions, Report, backfill, cluster_options, events, feed, run, run_with_scaling,
+};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
@@ -152,6 +155,21 @@ async fn nightly_many_feeds() -> Result<()> {
             "chaos test with change feeds: seed {}, {writes} writes, {events} events",
             options.seed
         );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
+async fn nightly_many_scalings() -> Result<()> {
+    for mut options in long_runs("many_scalings") {
+        options.clients = FEW_CLIENTS;
+        let cluster = ClusterOptions {
+            shard_nodes: 4,
+            ..options_for_seed("many_scalings", options.seed)
+        };
+        let report = run_with_scaling(cluster, &options).await?;
+        note!("chaos test with scaling: {}", report_json(options.seed, &report));
     }
     Ok(())
 }

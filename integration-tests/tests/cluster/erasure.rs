@@ -9,7 +9,9 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{jpeg, scene};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, GetImageRequest, NewImage};
+use omma_proto::v1::{
+    AttributeValue, EraseDeletedDataRequest, GetClusterStatusResponse, GetErasureRequest, GetImageRequest, NewImage,
+};
 use omma_test_support::files_containing;
 use serde_json::json;
 
@@ -175,6 +177,78 @@ async fn an_erased_image_is_in_no_data_folder_and_no_pruned_backup_even_if_a_nod
         traces.check_absent(cluster.data_folder(node)?)?;
     }
     cli.expect_success(&cluster, &["backup", "verify", &location]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_join_during_an_erasure_keep_no_deleted_data() -> Result<()> {
+    let options = ClusterOptions {
+        groups: 1,
+        ..ClusterOptions::named("erasure_joining")
+    };
+    let mut cluster = Cluster::start(options).await?;
+    let client = cluster.client()?;
+    let traces = store_photos(&cluster, "photos").await?;
+    client.delete("photos", &[SECRET_ID]).await?;
+    cluster.wait_converged(TIMEOUT).await?;
+    traces.check_present(cluster.data_folder(2)?)?;
+
+    // The erasure stays due on this node, which could be elected when it returns.
+    cluster.kill(2)?;
+    let start = || async {
+        client
+            .cluster()
+            .erase_deleted_data(EraseDeletedDataRequest::default())
+            .await
+    };
+    let erasure_id = retrying("EraseDeletedData", TIMEOUT, start).await?.get_ref().erasure_id;
+    let new_nodes = [cluster.add_node()?, cluster.add_read_replica()?];
+    let have_erased = async |cluster: &Cluster, _| {
+        for node in new_nodes {
+            ensure!(cluster.shard_process(node)?.log()?.contains("erased deleted data"));
+        }
+        Ok(())
+    };
+    cluster.wait_until("they have erased", TIMEOUT, have_erased).await?;
+
+    cluster.restart(2)?;
+    let is_done = async |cluster: &Cluster, _| {
+        let request = GetErasureRequest { erasure_id };
+        let erasure = cluster.client()?.cluster().get_erasure(request).await?.into_inner();
+        ensure!(erasure.done && erasure.nodes.len() == 5, "{erasure:?}");
+        Ok(())
+    };
+    cluster.wait_until("the erasure is done", TIMEOUT, is_done).await?;
+    (0..5).try_for_each(|node| traces.check_absent(cluster.data_folder(node)?))
+}
+
+/// Their nodes may have completed an erasure that the leader has not, and would then keep that data.
+#[tokio::test(flavor = "multi_thread")]
+async fn new_replicas_receive_no_deleted_data() -> Result<()> {
+    let mut cluster = Cluster::start(ClusterOptions::single("erasure_new_replicas")).await?;
+    let folder = tempfile::tempdir()?;
+    let cli = Backups::in_folder(folder.path());
+    let traces = store_photos(&cluster, "photos").await?;
+    let filter = format!("{SECRET_ATTRIBUTE} = '{SECRET_VALUE}'");
+    cli.expect_success(&cluster, &["delete", "-c", "photos", "--where", &filter])
+        .await?;
+
+    let new_nodes = [cluster.add_node()?, cluster.add_read_replica()?];
+    cluster.wait_for_read_replicas(1, TIMEOUT).await?;
+    let has_joined = async |_: &Cluster, status: GetClusterStatusResponse| {
+        ensure!(status.nodes.len() == 2, "{status:?}");
+        Ok(())
+    };
+    cluster.wait_until("the node has joined", TIMEOUT, has_joined).await?;
+    cli.expect_success(&cluster, &["cluster", "replication", "2"]).await?;
+
+    let kept_image = cluster.client()?.get("photos", "a").await?.context("no image")?;
+    let kept = Traces(vec![kept_image.content_digest]);
+    traces.check_present(cluster.data_folder(0)?)?;
+    for node in new_nodes {
+        kept.check_present(cluster.data_folder(node)?)?;
+        traces.check_absent(cluster.data_folder(node)?)?;
+    }
     Ok(())
 }
 

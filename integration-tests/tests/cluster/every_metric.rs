@@ -48,6 +48,9 @@ const FLAGS: &[&str] = &[
     "20",
     "--max-encoder-queue",
     "2",
+    // Only IVF segments are sent with a snapshot.
+    "--ivf-threshold",
+    "1500",
 ];
 
 /// Polls all admin ports, and remembers the names of metrics that were greater than zero.
@@ -316,7 +319,12 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
         .until_seen("an offline node", &offline_metrics, async || Ok(()))
         .await?;
     cluster.restart(victim)?;
-    let recovery_metrics = ["omma_snapshots_installed_total", "omma_replayed_images_total"];
+    let recovery_metrics = [
+        "omma_snapshots_installed_total",
+        "omma_snapshot_sent_bytes_total",
+        "omma_index_received_vectors_total",
+        "omma_replayed_images_total",
+    ];
     watcher
         .until_seen("a node that returns", &recovery_metrics, async || Ok(()))
         .await?;

@@ -34,8 +34,9 @@ impl Home {
 
     /// Starts the server with additional `flags` and `environment` variables.
     pub(crate) async fn start_with(name: &str, flags: &[&str], environment: &[(String, String)]) -> Result<Self> {
+        // `duplicates clean` looks for annotations in neighboring folders, such as the data of a test of "segments".
         let folder = target_folder()?
-            .join("cluster-data")
+            .join("homes")
             .join(format!("commands-{name}-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("pictures"))?;
         let watchdog = Watchdog::start(&folder)?;

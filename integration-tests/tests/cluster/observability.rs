@@ -237,7 +237,7 @@ async fn probes(port: &str) -> Result<[u16; 3]> {
     Ok(statuses)
 }
 
-async fn wait_for_probes(port: &str, expected_statuses: [u16; 3]) -> Result<()> {
+pub(crate) async fn wait_for_probes(port: &str, expected_statuses: [u16; 3]) -> Result<()> {
     until("the expected probe statuses", async || {
         let statuses = probes(port).await?;
         ensure!(

@@ -92,13 +92,10 @@ fn check_commands(home: &Home, key: &str, folder: &Path) -> Result<()> {
     let hits = run("search pictures/1.jpg -k 2 --distinct", "0:05–0:10")?;
     ensure!(hits.contains("0:15–0:20"), "{hits}");
 
-    // Two videos begin with the same scene. The browser test expects both on the timeline.
+    // Two videos that only begin with the same scene are no duplicates. The browser test expects both on the timeline.
     write_video(&folder.join("sequel.mkv"), "ffv1", &[3, 6].map(Some))?;
     run(&format!("index {}", folder.display()), "")?;
-    run("duplicates", "sequel.mkv#t=0.0")?;
-    run("duplicates keep lossless.mkv#t=0.0", "")?;
-    run("duplicates hide sequel.mkv#t=0.0", "")?;
-    run("list --where omma.duplicates.hidden=true", "sequel.mkv#t=0.0")?;
+    run("duplicates", "There are no duplicates")?;
     Ok(())
 }
 

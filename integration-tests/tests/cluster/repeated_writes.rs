@@ -153,6 +153,9 @@ const OTHER_WRITES: &[Case] = &[
     Case { route: "POST /v1/cluster/moves/resume", before: &[], write: "POST cluster/moves/resume", between: &["POST cluster/moves/pause"] },
     Case { route: "PUT /v1/cluster/group-count", before: &[], write: r#"PUT cluster/group-count {"group_count": 5}"#,
         between: &[r#"PUT cluster/group-count {"group_count": 2}"#] },
+    Case { route: "PUT /v1/cluster/replication-factor", before: &[],
+        write: r#"PUT cluster/replication-factor {"replication_factor": 2}"#,
+        between: &[r#"PUT cluster/replication-factor {"replication_factor": 1}"#] },
     Case { route: "DELETE /v1/cluster/nodes/{node}", before: &[], write: "DELETE cluster/nodes/SPARE", between: &[] },
     Case { route: "POST /v1/cluster/nodes/{node}/drain", before: &[], write: "POST cluster/nodes/NODE/drain",
         between: &["POST cluster/nodes/NODE/undrain"] },
@@ -240,6 +243,7 @@ impl Api {
         let mut state = vec![json!([
             status.moves_paused,
             status.target_group_count,
+            status.replication_factor,
             active.collect::<Vec<_>>()
         ])];
         let (_, jobs) = self.send("GET jobs", name, "").await?;

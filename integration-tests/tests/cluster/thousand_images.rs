@@ -40,7 +40,7 @@ const LOAD_TIME_SCRIPT: &str = "[...document.querySelectorAll('.tile-button img'
 
 /// A script that lists the web UI's first API requests. Each takes a browser about ten milliseconds.
 const REQUESTS_SCRIPT: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)
-    .filter((path) => path.startsWith('/v1/')).slice(0, 6).join()";
+    .filter((path) => path.startsWith('/v1/')).slice(0, 7).join()";
 
 /// Restores images with thumbnails, as from a backup, so that no image is encoded.
 async fn store(omma: &Omma) -> Result<()> {
@@ -90,9 +90,9 @@ pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Resu
         elapsed_ms.as_f64().unwrap_or_default().round()
     );
 
-    const EXPECTED: &str = "/v1/collections/thousand/images,\
-                            /v1/collections/thousand/count,/v1/collections,\
-                            /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
+    const EXPECTED: &str = "/v1/collections/thousand,/v1/collections,/v1/collections/thousand/images,\
+                            /v1/collections/thousand/count,/v1/collections/thousand/count,\
+                            /v1/collections/thousand/get,/v1/collections/thousand/get";
     // The browser lists a request only once it has finished, and the second batch of thumbnails may still be loading.
     let outcome = browser.wait(&format!("{REQUESTS_SCRIPT} === '{EXPECTED}'")).await;
     let requests = browser.evaluate(REQUESTS_SCRIPT).await?;

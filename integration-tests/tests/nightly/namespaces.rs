@@ -1,5 +1,7 @@
 //! Compares searches within a namespace with unrestricted searches, for 100,000 namespaces in a million images.
 
+mod small_reads;
+
 use std::ops::Range;
 use std::time::Duration;
 

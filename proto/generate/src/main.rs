@@ -11,6 +11,17 @@ use stubs::Stubs;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// The repeated fields of `Metadata` that are a `SharedList` instead of a `Vec`.
+const SHARED_LISTS: [&str; 7] = [
+    "aliases",
+    "collections",
+    "deleted_collections",
+    "jobs",
+    "recent_requests",
+    "saved_responses",
+    "subscriptions",
+];
+
 fn main() -> Result<()> {
     let proto_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     std::env::set_current_dir(&proto_dir)?;
@@ -38,6 +49,8 @@ fn main() -> Result<()> {
         }))
         .out_dir(internal_dir)
         .compile_fds(internal.file_descriptor_set())?;
+    let code_path = internal_dir.join("omma.internal.v1.rs");
+    fs::write(&code_path, with_shared_lists(&fs::read_to_string(&code_path)?)?)?;
     let descriptors = internal.include_imports(false).encode_file_descriptor_set();
     fs::write(internal_dir.join("descriptors.bin"), descriptors)?;
 
@@ -48,6 +61,23 @@ fn main() -> Result<()> {
     }
     fs::write(internal_dir.join("digest"), digest.finalize().to_hex().as_str())?;
     Ok(())
+}
+
+/// Changes the types of the [`SHARED_LISTS`] in the generated `code`. prost has no setting for that.
+fn with_shared_lists(code: &str) -> Result<String> {
+    let start = code
+        .find("pub struct Metadata {")
+        .ok_or("there is no message Metadata")?;
+    let end = start + code[start..].find("\n}").ok_or("the message Metadata does not end")?;
+    let mut fields = code[start..end].to_owned();
+    for name in SHARED_LISTS {
+        let declaration = format!("pub {name}: ::prost::alloc::vec::Vec<");
+        if !fields.contains(&declaration) {
+            return Err(format!("Metadata has no repeated field {name}").into());
+        }
+        fields = fields.replace(&declaration, &format!("pub {name}: crate::SharedList<"));
+    }
+    Ok([&code[..start], fields.as_str(), &code[end..]].concat())
 }
 
 /// Parses the .proto files in `folders`, and their imports.

@@ -4,6 +4,10 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, clippy::all, clippy::missing_errors_doc)]
 
+mod shared;
+
+pub use shared::{Messages, Shared, SharedList};
+
 /// The package `omma.internal.v1`.
 pub mod v1 {
     include!("generated/omma.internal.v1.rs");

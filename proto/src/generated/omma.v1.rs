@@ -180,7 +180,7 @@ pub struct Image {
         AttributeValue,
     >,
     /// To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
-    /// request, and empty if the image has no values to carry over.
+    /// request, and empty if the image has neither a file nor values to carry over.
     #[prost(bytes = "vec", tag = "11")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -4038,6 +4038,42 @@ impl ::prost::Name for SetGroupCountResponse {
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplicationFactorRequest {
+    /// At least 1. Read replicas do not count.
+    #[prost(uint32, tag = "1")]
+    pub replication_factor: u32,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SetReplicationFactorRequest {
+    const NAME: &'static str = "SetReplicationFactorRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SetReplicationFactorRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SetReplicationFactorRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplicationFactorResponse {}
+impl ::prost::Name for SetReplicationFactorResponse {
+    const NAME: &'static str = "SetReplicationFactorResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SetReplicationFactorResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SetReplicationFactorResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecoverClusterRequest {
     /// Confirms that these nodes are permanently lost. It must include every unreachable node, and no surviving one.
     #[prost(uint64, repeated, tag = "1")]
@@ -4075,7 +4111,7 @@ pub struct RecoverClusterResponse {
     /// The groups as they were before the request, beginning with the metadata group.
     #[prost(message, repeated, tag = "5")]
     pub groups: ::prost::alloc::vec::Vec<GroupRecovery>,
-    /// What to review after a completed recovery, such as jobs that were paused.
+    /// What to review, such as read replicas that a recovery would exclude, or jobs that it has paused.
     #[prost(string, repeated, tag = "6")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -4248,9 +4284,11 @@ impl ::prost::Name for SlotMove {
 pub struct Move {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
+    /// 0 if the group gains a replica.
     #[prost(uint64, tag = "2")]
     #[serde(with = "crate::json::Decimal")]
     pub from_node_id: u64,
+    /// 0 if the group loses a replica.
     #[prost(uint64, tag = "3")]
     #[serde(with = "crate::json::Decimal")]
     pub to_node_id: u64,
@@ -4334,6 +4372,13 @@ pub struct GetClusterStatusResponse {
     #[prost(message, optional, tag = "10")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: ::core::option::Option<ClusterHealth>,
+    /// Requested number of replicas of each shard group. It is reached once every shard group lists that many replicas.
+    #[prost(uint32, tag = "11")]
+    pub replication_factor: u32,
+    /// The nodes that hold a copy of every shard group and serve searches, but never vote. They are not among the nodes,
+    /// and do not affect the state of the cluster's health.
+    #[prost(message, repeated, tag = "12")]
+    pub read_replicas: ::prost::alloc::vec::Vec<NodeStatus>,
 }
 impl ::prost::Name for GetClusterStatusResponse {
     const NAME: &'static str = "GetClusterStatusResponse";
@@ -4424,12 +4469,16 @@ pub struct NodeStatus {
     #[prost(enumeration = "NodeState", tag = "8")]
     #[serde(with = "crate::json::EnumName::<NodeState>")]
     pub state: i32,
-    /// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it.
+    /// Replicas of shard groups that the cluster map places on the node, or that are moving to or from it. For a read
+    /// replica: the number of shard groups whose searches it serves.
     #[prost(uint32, tag = "9")]
     pub replica_count: u32,
     /// The cluster's models on this node, ordered by name.
     #[prost(message, repeated, tag = "10")]
     pub models: ::prost::alloc::vec::Vec<ModelStatus>,
+    /// Describes each of the node's flags that disagrees with the cluster, and therefore has no effect.
+    #[prost(string, repeated, tag = "11")]
+    pub flag_conflicts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for NodeStatus {
     const NAME: &'static str = "NodeStatus";
@@ -4533,6 +4582,9 @@ pub struct GroupStatus {
     #[prost(enumeration = "HealthState", tag = "7")]
     #[serde(with = "crate::json::EnumName::<HealthState>")]
     pub health: i32,
+    /// The group's replicas on read replica nodes, including those that are still catching up.
+    #[prost(message, repeated, tag = "8")]
+    pub read_replicas: ::prost::alloc::vec::Vec<ReplicaStatus>,
 }
 impl ::prost::Name for GroupStatus {
     const NAME: &'static str = "GroupStatus";
@@ -4733,6 +4785,8 @@ pub enum MoveReason {
     Replaced = 3,
     /// Nodes or zones hold uneven numbers of replicas.
     Rebalance = 4,
+    /// The group gains or loses a replica, to reach the replication factor.
+    Replication = 5,
 }
 impl MoveReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4746,6 +4800,7 @@ impl MoveReason {
             Self::Offline => "MOVE_REASON_OFFLINE",
             Self::Replaced => "MOVE_REASON_REPLACED",
             Self::Rebalance => "MOVE_REASON_REBALANCE",
+            Self::Replication => "MOVE_REASON_REPLICATION",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4756,6 +4811,7 @@ impl MoveReason {
             "MOVE_REASON_OFFLINE" => Some(Self::Offline),
             "MOVE_REASON_REPLACED" => Some(Self::Replaced),
             "MOVE_REASON_REBALANCE" => Some(Self::Rebalance),
+            "MOVE_REASON_REPLICATION" => Some(Self::Replication),
             _ => None,
         }
     }
@@ -5056,6 +5112,20 @@ pub mod cluster_service_client {
                 request.into_request(),
             )
         }
+        /// Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background;
+        /// GetClusterStatus and ListMoves show the progress. Setting the current number changes nothing.
+        ///
+        /// Fails with TOO_FEW_NODES if the number is raised above that of the active nodes that have room for data.
+        pub fn set_replication_factor(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetReplicationFactorRequest>,
+        ) -> client::UnaryCall<'_, super::SetReplicationFactorResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.v1.ClusterService/SetReplicationFactor",
+                request.into_request(),
+            )
+        }
         /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
         /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
         ///
@@ -5164,6 +5234,19 @@ pub mod cluster_service_server {
         ) -> impl Future<
             Output = Result<tonic::Response<super::SetGroupCountResponse>, tonic::Status>,
         > + Send;
+        /// Sets the number of replicas of each shard group. The cluster then adds or removes replicas in the background;
+        /// GetClusterStatus and ListMoves show the progress. Setting the current number changes nothing.
+        ///
+        /// Fails with TOO_FEW_NODES if the number is raised above that of the active nodes that have room for data.
+        fn set_replication_factor(
+            &self,
+            request: tonic::Request<super::SetReplicationFactorRequest>,
+        ) -> impl Future<
+            Output = Result<
+                tonic::Response<super::SetReplicationFactorResponse>,
+                tonic::Status,
+            >,
+        > + Send;
         /// Forms new quorums from the surviving replicas, after a group has permanently lost the majority of its nodes.
         /// Acknowledged writes that only the lost nodes had are lost, and those nodes can never rejoin with their data.
         ///
@@ -5268,6 +5351,16 @@ pub mod cluster_service_server {
                         limits,
                         request,
                         |service, request| Box::pin(service.set_group_count(request)),
+                    )
+                }
+                "/omma.v1.ClusterService/SetReplicationFactor" => {
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| Box::pin(
+                            service.set_replication_factor(request),
+                        ),
                     )
                 }
                 "/omma.v1.ClusterService/RecoverCluster" => {
@@ -6140,6 +6233,8 @@ pub mod job_service_server {
 }
 /// A representative image with its duplicates and similar shots (other photos of the same scene). The representative is
 /// the member that is most likely the original. An image belongs to at most one group.
+///
+/// Videos and documents are compared as whole files, and are grouped only with each other: see DuplicateImage.file_id.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6209,6 +6304,10 @@ pub struct DuplicateImage {
     /// For a hidden image: the copy that searches return in its place.
     #[prost(string, tag = "12")]
     pub kept_copy_id: ::prost::alloc::string::String,
+    /// Set if the member is a whole video or document, such as "clip.mp4". `id` is then the frame or page that stands for
+    /// it, normally the first one. The relation, the verdict and the decision apply to the whole file.
+    #[prost(string, tag = "13")]
+    pub file_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DuplicateImage {
     const NAME: &'static str = "DuplicateImage";
@@ -6278,7 +6377,7 @@ pub struct ListDuplicatesRequest {
     /// The next_page_token of the previous page. All other fields must be the same.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
-    /// Lists every frame and page of identical videos and documents. By default, only the first frame or page is listed.
+    /// Also lists a group for each further frame or page of videos and documents. By default, their copies form one group.
     #[prost(bool, tag = "5")]
     pub include_parts: bool,
 }
@@ -6301,7 +6400,9 @@ pub struct ListDuplicatesResponse {
     /// Empty after the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
-    /// The number of duplicates of each kind in all groups, excluding representatives. Only set on the first page.
+    /// The number of duplicates of each kind in all groups, excluding representatives. A video or document counts once.
+    /// Only set on the first page. If the groups have more than 20,000 members in total, the counts still include those of groups
+    /// whose representative was deleted or replaced since the last scan.
     #[prost(message, repeated, tag = "3")]
     pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
 }
@@ -6324,7 +6425,7 @@ pub struct DuplicateKindCount {
     pub kind: i32,
     #[prost(uint64, tag = "2")]
     pub image_count: u64,
-    /// How many of them are hidden. A representative has no kind, so it is not counted even if it is hidden.
+    /// How many of them are hidden. A hidden representative counts in place of the duplicate that is shown instead of it.
     #[prost(uint64, tag = "3")]
     pub hidden_count: u64,
 }
@@ -6340,6 +6441,9 @@ impl ::prost::Name for DuplicateKindCount {
 }
 /// Names 1 to 1000 distinct images in total. If one of them does not exist, the request fails with IMAGE_NOT_FOUND and
 /// has no effect.
+///
+/// To decide about a video or document, name the file or any of its frames or pages. The decision applies to all of them.
+/// If the request fails with an unknown outcome, only some may have changed, and a retry completes it.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -7945,6 +8049,9 @@ pub struct CountImagesRequest {
     #[prost(enumeration = "Period", tag = "7")]
     #[serde(with = "crate::json::EnumName::<Period>")]
     pub period: i32,
+    /// Also lists the attributes that the matching images have: see CountImagesResponse.schema.
+    #[prost(bool, tag = "8")]
+    pub include_schema: bool,
 }
 impl ::prost::Name for CountImagesRequest {
     const NAME: &'static str = "CountImagesRequest";
@@ -7981,6 +8088,10 @@ pub struct CountImagesResponse {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// Only returned with include_schema.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: ::core::option::Option<AttributeSchema>,
 }
 impl ::prost::Name for CountImagesResponse {
     const NAME: &'static str = "CountImagesResponse";
@@ -7990,6 +8101,52 @@ impl ::prost::Name for CountImagesResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.CountImagesResponse".into()
+    }
+}
+/// The names by which a set of images can be filtered and sorted: attributes, file attributes and the values of fields.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AttributeSchema {
+    /// Up to 1000, ordered by descending count and then by name.
+    #[prost(message, repeated, tag = "1")]
+    pub attributes: ::prost::alloc::vec::Vec<AttributeUsage>,
+    /// There are too many names, so some were omitted, and the counts may be too low.
+    #[prost(bool, tag = "2")]
+    pub truncated: bool,
+}
+impl ::prost::Name for AttributeSchema {
+    const NAME: &'static str = "AttributeSchema";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.AttributeSchema".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.AttributeSchema".into()
+    }
+}
+/// How many images have an attribute, and the types of its values.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeUsage {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub image_count: u64,
+    /// A list has the type of its members, and the members of a list of numbers are floats.
+    #[prost(enumeration = "AttributeType", repeated, tag = "3")]
+    #[serde(with = "crate::json::EnumNames::<AttributeType>")]
+    pub types: ::prost::alloc::vec::Vec<i32>,
+}
+impl ::prost::Name for AttributeUsage {
+    const NAME: &'static str = "AttributeUsage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.AttributeUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.AttributeUsage".into()
     }
 }
 /// Number of images for each value of an attribute. Each string of a list counts separately.
@@ -9035,6 +9192,15 @@ pub struct Query {
     /// it also applies with an image or an embedding, and whatever text_weight is.
     #[prost(bool, tag = "31")]
     pub require_all_words: bool,
+    /// Further attributes for the keyword search of this query, written as in Collection.text_attributes: up to 16. If
+    /// both name an attribute, the weight of the query applies.
+    #[prost(string, repeated, tag = "32")]
+    pub text_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Previews a subscription: finds and scores the stored images as CreateSubscription with the same query would if they
+    /// were written now, and fails if it would fail. The query must have one target, and at most one field. Hidden
+    /// duplicates and the query image are hits too. Not supported by BatchSearch.
+    #[prost(bool, tag = "33")]
+    pub as_subscription: bool,
     /// Set either this or targets. Both may be absent if keywords is set.
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7")]
     pub target: ::core::option::Option<query::Target>,
@@ -10086,6 +10252,23 @@ pub struct Subscription {
     /// See CreateSubscriptionRequest.report_removals.
     #[prost(bool, tag = "10")]
     pub report_removals: bool,
+    /// See CreateSubscriptionRequest.once_per_file.
+    #[prost(bool, tag = "15")]
+    pub once_per_file: bool,
+    /// The relevance that corresponds to min_score. Absent if events have no relevance.
+    #[prost(float, optional, tag = "11")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_relevance: ::core::option::Option<f32>,
+    /// The part of the query image that is compared. Absent: all of it.
+    #[prost(message, optional, tag = "12")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// CreateSubscriptionRequest.parse_dates was set, and the text has a date.
+    #[prost(bool, tag = "13")]
+    pub parse_dates: bool,
+    /// CreateSubscriptionRequest.parse_negations was set, and the text has a negation.
+    #[prost(bool, tag = "14")]
+    pub parse_negations: bool,
 }
 impl ::prost::Name for Subscription {
     const NAME: &'static str = "Subscription";
@@ -10102,6 +10285,7 @@ impl ::prost::Name for Subscription {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Event {
+    /// With once_per_file: the ID that the image has when the event is read, even if its file has been renamed.
     #[prost(string, tag = "1")]
     pub image_id: ::prost::alloc::string::String,
     /// See Hit.score. It is 1 if the subscription only has a filter, and 0 for a removal.
@@ -10131,7 +10315,8 @@ pub struct Event {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// With include_attributes: the image does not exist when the event is read, because it was deleted or has expired.
+    /// With include_attributes or once_per_file: the image does not exist when the event is read, because it was deleted
+    /// or has expired. With once_per_file, it is also set if the file's content has been replaced.
     #[prost(bool, tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub image_deleted: bool,
@@ -10215,6 +10400,21 @@ pub struct CreateSubscriptionRequest {
     /// event keeps the ID of a deleted image until `retention` ends, even after an erasure.
     #[prost(bool, tag = "15")]
     pub report_removals: bool,
+    /// Reports each matching file once, instead of each write:
+    ///
+    /// - A video or document produces one event, for the first matching frame or page that is stored.
+    /// - A file that already matched produces no event if it is updated, or renamed with NewImage.rename_token.
+    /// - An event follows its file through renames: see Event.image_id.
+    ///
+    /// The frames of a live camera are not affected: see appearance_gap. Not allowed with report_removals.
+    #[prost(bool, tag = "18")]
+    pub once_per_file: bool,
+    /// See Query.parse_dates.
+    #[prost(bool, tag = "16")]
+    pub parse_dates: bool,
+    /// See Query.parse_negations. The text must also say what the images do show.
+    #[prost(bool, tag = "17")]
+    pub parse_negations: bool,
 }
 impl ::prost::Name for CreateSubscriptionRequest {
     const NAME: &'static str = "CreateSubscriptionRequest";

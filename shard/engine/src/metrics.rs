@@ -5,6 +5,10 @@ omma_server::metrics! {
         "omma_replayed_images_total",
         "Images that no checkpoint covers, queued for indexing after a restart or a snapshot installation.",
     );
+    RECEIVED_VECTORS: Counter = Counter::new(
+        "omma_index_received_vectors_total",
+        "Vectors in the IVF segments that have arrived with snapshots, and did not have to be clustered again.",
+    );
     COMPARED_VECTORS: Counter =
         Counter::new("omma_search_compared_vectors_total", "Quantized vectors that approximate searches have scored.");
     RESCORED_IMAGES: Counter =

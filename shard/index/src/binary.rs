@@ -2,6 +2,8 @@
 
 use std::io::{self, BufWriter, Read, Write};
 
+use xxhash_rust::xxh3::Xxh3;
+
 use crate::IndexError;
 
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
@@ -11,6 +13,41 @@ const ITEMS_PER_READ: usize = 1 << 14;
 /// Returns the error for an export that cannot be restored.
 pub(crate) fn corrupt(reason: impl ToString) -> IndexError {
     IndexError::Checkpoint(reason.to_string())
+}
+
+/// A stream that hashes all bytes that are written to it or read from it.
+pub(crate) struct Hashing<S> {
+    pub(crate) stream: S,
+    pub(crate) hasher: Xxh3,
+}
+
+impl<S> Hashing<S> {
+    pub(crate) fn new(stream: S) -> Self {
+        Self {
+            stream,
+            hasher: Xxh3::new(),
+        }
+    }
+}
+
+impl<S: Write> Write for Hashing<S> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = self.stream.write(bytes)?;
+        self.hasher.update(&bytes[..count]);
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush()
+    }
+}
+
+impl<S: Read> Read for Hashing<S> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.stream.read(buffer)?;
+        self.hasher.update(&buffer[..count]);
+        Ok(count)
+    }
 }
 
 /// A buffered writer. [`Writer::finish`] must be called at the end.

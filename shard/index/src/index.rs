@@ -14,6 +14,7 @@ mod merge_policy;
 mod rebuild;
 mod recall;
 mod segments;
+pub(crate) mod shipping;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -12,7 +12,7 @@
 //! | Encoding | `transform` with its `rotation`, then `centroids`, `signatures`, and `rabitq` into `bit_planes` |
 //! | Searching | `search`, which scans the lists that `routing` selects by `centroids` and `signatures` |
 //! | Skipping vectors | `filter` for selective filters, and `tombstones` for removed vectors |
-//! | Persistence | `format` |
+//! | Persistence | `format`, and `redaction` for copies on other replicas |
 
 mod bit_planes;
 mod build;
@@ -22,6 +22,7 @@ mod format;
 mod kmeans;
 mod projection;
 mod rabitq;
+mod redaction;
 mod rotation;
 mod routing;
 pub(crate) mod search;

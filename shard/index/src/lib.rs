@@ -12,7 +12,7 @@
 //!
 //! | Module | Responsibility |
 //! |---|---|
-//! | `index` | [`LiveIndex`]: writes, sealing, merging, calibration and export |
+//! | `index` | [`LiveIndex`]: writes, sealing, merging, calibration, export and shipping |
 //! | `search` | The search loop, which collects candidates from all segments and rescores them |
 //! | `hnsw` | The growing segment: scalar-quantized vectors, and a graph that usearch builds |
 //! | `ivf` | Sealed segments: k-means, posting lists and RaBitQ |
@@ -68,6 +68,7 @@ pub use config::{
     DEFAULT_FULL_SCAN_THRESHOLD, DEFAULT_IVF_THRESHOLD, DEFAULT_MAX_SEGMENT_SIZE, IndexConfig, IndexKind, Quantization,
 };
 pub use index::export::{Export, SealedSegment};
+pub use index::shipping::{IncomingSegments, OutgoingSegments};
 pub use index::{IndexStats, LiveIndex, MaintenanceContext, ReadVectors};
 pub use query_sample::QuerySample;
 pub use search::options::{AllowList, SearchOptions};

@@ -1,5 +1,7 @@
 //! A sample of the queries that an index should expect.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use crate::matrix::Matrix;
 use crate::simd::dot::normalize;
 use crate::{IndexError, validate};
@@ -17,8 +19,10 @@ pub struct QuerySample {
     pub(crate) training: Matrix,
     /// The queries that recall is measured with. The training queries would overestimate it.
     pub(crate) holdout: Matrix,
-    /// A hash of all queries, by which an index notices that its sample has been replaced.
+    /// The hash that an index stores, to notice that its sample has been replaced.
     pub(crate) digest: u64,
+    /// A hash of all queries. It is also the `digest`, unless the sample has an origin.
+    content_digest: u64,
 }
 
 impl QuerySample {
@@ -45,11 +49,27 @@ impl QuerySample {
         }
 
         let bytes: Vec<u8> = values.iter().flat_map(|value| value.to_le_bytes()).collect();
+        let digest = xxh3_64(&bytes);
         Ok(Self {
             training,
             holdout,
-            digest: xxhash_rust::xxh3::xxh3_64(&bytes),
+            digest,
+            content_digest: digest,
         })
+    }
+
+    /// Makes the sample interchangeable with all others that have the same `origin`. Replicas that compute their
+    /// samples on different hardware get different rounding errors, but can then still use each other's segments.
+    pub fn with_origin(self, origin: &[u8]) -> Self {
+        Self {
+            digest: xxh3_64(origin),
+            ..self
+        }
+    }
+
+    /// Whether work that was done for the sample with this `digest` is also valid for this one.
+    pub(crate) fn matches(&self, digest: Option<u64>) -> bool {
+        digest == Some(self.digest) || digest == Some(self.content_digest)
     }
 
     /// The dimension of the queries.

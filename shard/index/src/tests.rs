@@ -10,6 +10,7 @@ mod out_of_distribution;
 mod query_sample;
 mod recall;
 mod report;
+mod shipping;
 mod stress;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -39,7 +39,10 @@ pub fn is_deleted_since(metadata: &Metadata, uid: CollectionUid, live_at_version
 
 /// Whether the collection `uid` is among the deleted collections that `metadata` still lists.
 pub fn is_listed_as_deleted(metadata: &Metadata, uid: CollectionUid) -> bool {
-    metadata.deleted_collections.binary_search_by_key(&uid, uid_of).is_ok()
+    metadata
+        .deleted_collections
+        .binary_search_by_key(&uid, |deleted| uid_of(deleted))
+        .is_ok()
 }
 
 /// Whether a collection is still retained, although its retention period has ended by `now`.
@@ -69,7 +72,7 @@ pub(crate) fn delete(metadata: &mut Metadata, deletion: DeleteCollection) -> Com
         deletion: Some(deletion),
         suspended_jobs,
     });
-    metadata.deleted_collections.sort_by_key(uid_of);
+    metadata.deleted_collections.sort_by_key(|deleted| uid_of(deleted));
     Ok(Effect::changed(collection))
 }
 

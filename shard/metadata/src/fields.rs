@@ -226,9 +226,10 @@ pub(crate) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
 /// `StaleEpoch` if the field is gone, or has another layout than the expected one. `Invalid` if the new layout does not
 /// fit the field, or is larger than the previous one.
 pub(crate) fn replace_map(metadata: &mut Metadata, replace: ReplaceMap) -> ChangeResult {
-    let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
-    let collection = collections
-        .find(|collection| collection.uid() == replace.uid())
+    let collection = metadata
+        .collections
+        .find_mut(|entry| subscriptions::has_uid(entry, replace.uid()))
+        .and_then(|entry| entry.collection.as_mut())
         .ok_or(MetadataRejection::StaleEpoch)?;
     let is_expected = |field: &Field| {
         let has_digest = field

@@ -14,7 +14,7 @@ use omma_proto_internal::v1::{
 };
 
 use crate::effect::ChangeResult;
-use crate::nodes::replication_factor;
+use crate::replication::replication_factor;
 
 /// Maximum number of retired group IDs that are remembered.
 const MAX_RETIRED_IDS: usize = 10_000;

@@ -17,6 +17,7 @@ use omma_cluster::slot::{SLOT_COUNT, SlotSet, slot_ranges, slot_set};
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
 use omma_proto::v1::{Collection, JobState};
+use omma_proto_internal::Shared;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{
     FailJob, JobCount, JobEntry, JobProgress, Metadata, MetadataRejection, ReportJob, SetJobState, SlotRange,
@@ -59,8 +60,7 @@ fn live_collection(metadata: &Metadata, uid: CollectionUid) -> Result<&Collectio
 fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRejection> {
     metadata
         .jobs
-        .iter_mut()
-        .find(|job| job.id == id)
+        .find_mut(|job| job.id == id)
         .ok_or(MetadataRejection::JobNotFound)
 }
 
@@ -185,15 +185,21 @@ pub(crate) fn end_matching_jobs(
 /// that undeleting a collection never resumes a job that updates or deletes its images.
 pub(crate) fn suspend(metadata: &mut Metadata, uid: CollectionUid, time: Option<Timestamp>) -> Vec<JobEntry> {
     let is_unfinished_backfill =
-        |job: &mut JobEntry| job.uid() == uid && !has_ended(job) && matches!(job.work, Some(Work::Backfill(_)));
-    let backfills = metadata.jobs.extract_if(.., is_unfinished_backfill).collect();
+        |job: &mut Shared<JobEntry>| job.uid() == uid && !has_ended(job) && matches!(job.work, Some(Work::Backfill(_)));
+    let backfills = metadata
+        .jobs
+        .extract_if(.., is_unfinished_backfill)
+        .map(Shared::into_inner)
+        .collect();
     end_matching_jobs(metadata, |job| job.uid() == uid, JobState::Cancelled, time);
     backfills
 }
 
 /// Puts back the jobs that [`suspend`] returned, and gives all jobs of `collection` its current name.
 pub(crate) fn reinstate(metadata: &mut Metadata, collection: &Collection, suspended_jobs: Vec<JobEntry>) {
-    metadata.jobs.extend(suspended_jobs);
+    for job in suspended_jobs {
+        metadata.jobs.push(job);
+    }
     metadata.jobs.sort_by_key(|job| job.id);
     for job in &mut metadata.jobs {
         if job.uid() == collection.uid() {
@@ -330,7 +336,7 @@ fn remove_slots(part: &mut JobProgress, removed: &SlotSet) {
 /// Updates the state of a running or waiting job from the progress of its parts. A backfill that has computed all
 /// values also marks its field as ready.
 fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
-    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && is_runnable(job)) else {
+    let Some(job) = metadata.jobs.find_mut(|job| job.id == id && is_runnable(job)) else {
         return;
     };
     if !job.parts.iter().all(|part| part.finished) {
@@ -351,7 +357,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
         }
 
         let uid = job.uid();
-        if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
+        if let Some(entry) = metadata.collections.find_mut(|entry| has_uid(entry, uid)) {
             complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);
             // A background field is computed by this job after each write, instead of during the write, so the job

@@ -31,7 +31,12 @@ mod moves;
 mod nodes;
 pub mod planner;
 pub mod quotas;
+#[cfg(test)]
+mod random_commands;
+pub mod read_replicas;
+pub mod readers;
 pub mod recovery;
+pub mod replication;
 mod requests;
 mod restores;
 pub mod saved_responses;

@@ -1,19 +1,24 @@
 //! Commands that record replica moves and preferred leaders in the cluster map, which lists the nodes that hold the
-//! replicas of each shard group. A *move* transfers one replica from a source node to a target node.
+//! replicas of each shard group. A *move* transfers one replica from a source node to a target node. A move
+//! without a source adds a replica, and a move without a target removes one.
 //!
 //! Each command carries the epoch (version) of the cluster map that it was planned for, so delayed and duplicated
 //! commands have no effect. A result of `Ok(true)` means that the command has changed the map.
 
+use omma_common::ids::NodeId;
 use omma_proto_internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
 
 use crate::effect::ChangeResult;
 use crate::groups::{check_epoch, group_mut};
 
+/// The source of a move that adds a replica, or the target of a move that removes one.
+pub(crate) const NO_NODE: NodeId = 0;
+
 /// Begins to move a replica. The target node sees the move in the map and creates the new replica.
 ///
 /// # Errors
 /// `StaleEpoch` if the map has changed. `Invalid` if the group is unknown or already has a move, if the source has no
-/// replica, or if the target is unknown or already has one.
+/// replica, if the target is unknown or already has one, or if the group would lose its last replica.
 pub(crate) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
     let replica_move = begin.r#move.ok_or(MetadataRejection::Invalid)?;
     check_epoch(metadata, begin.epoch)?;
@@ -23,9 +28,13 @@ pub(crate) fn begin(metadata: &mut Metadata, begin: BeginMove) -> ChangeResult {
         .iter()
         .any(|node| node.node_id == replica_move.to_node_id);
     let group = group_mut(metadata, begin.group_id)?;
-    let is_valid = target_exists
-        && group.replicas.contains(&replica_move.from_node_id)
-        && !group.replicas.contains(&replica_move.to_node_id);
+    let has_source = group.replicas.contains(&replica_move.from_node_id);
+    let has_target = target_exists && !group.replicas.contains(&replica_move.to_node_id);
+    let is_valid = match (replica_move.from_node_id, replica_move.to_node_id) {
+        (NO_NODE, _) => has_target,
+        (_, NO_NODE) => has_source && group.replicas.len() > 1,
+        _ => has_source && has_target,
+    };
     if !is_valid || group.r#move.is_some() {
         return Err(MetadataRejection::Invalid);
     }
@@ -49,11 +58,11 @@ pub(crate) fn end(metadata: &mut Metadata, end: &EndMove) -> ChangeResult {
 
     if end.done {
         group.finished_moves = group.finished_moves.saturating_add(1);
-        for replica in &mut group.replicas {
-            if *replica == ended_move.from_node_id {
-                *replica = ended_move.to_node_id;
-            }
+        match group.replicas.iter_mut().find(|id| **id == ended_move.from_node_id) {
+            Some(replica) => *replica = ended_move.to_node_id,
+            None => group.replicas.push(ended_move.to_node_id),
         }
+        group.replicas.retain(|id| *id != NO_NODE);
     }
     metadata.epoch += 1;
     Ok(true)
@@ -140,6 +149,23 @@ mod tests {
         assert_eq!(group.replicas, [4, 2, 3]);
         assert_eq!(group.r#move, None);
         assert_eq!(group.finished_moves, 1);
+    }
+
+    #[test]
+    fn a_move_without_a_source_or_target_changes_the_number_of_replicas() {
+        let mut metadata = cluster();
+        let mut complete = |from, to| {
+            let epoch = metadata.epoch;
+            begin_move(&mut metadata, from, to, epoch)?;
+            end_move(&mut metadata, to, true, epoch + 1)?;
+            Ok(metadata.groups[0].replicas.clone())
+        };
+        assert_eq!(complete(NO_NODE, NO_NODE), Err(MetadataRejection::Invalid));
+        assert_eq!(complete(NO_NODE, 4), Ok(vec![1, 2, 3, 4]));
+        assert_eq!(complete(1, NO_NODE), Ok(vec![2, 3, 4]));
+        assert_eq!(complete(3, NO_NODE), Ok(vec![2, 4]));
+        assert_eq!(complete(4, NO_NODE), Ok(vec![2]));
+        assert_eq!(complete(2, NO_NODE), Err(MetadataRejection::Invalid));
     }
 
     #[test]

@@ -10,6 +10,8 @@ use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 
 use crate::effect::ChangeResult;
+use crate::read_replicas;
+use crate::replication::replication_factor;
 
 /// Maximum number of removed node IDs that are remembered, to keep those nodes from rejoining.
 const MAX_REMOVED_IDS: usize = 1000;
@@ -17,6 +19,10 @@ const MAX_REMOVED_IDS: usize = 1000;
 /// Whether `node` may hold replicas.
 pub(crate) fn is_active(node: &Node) -> bool {
     matches!(node.state(), NodeState::Active | NodeState::Unspecified)
+}
+
+pub(crate) fn active_count(metadata: &Metadata) -> usize {
+    metadata.nodes.iter().filter(|node| is_active(node)).count()
 }
 
 /// Whether the cluster map places a replica of `group` on the node, or is moving one there.
@@ -37,13 +43,13 @@ fn node_position(metadata: &Metadata, node_id: u64) -> Result<usize, usize> {
 }
 
 /// Adds a node, or updates its address and zone without changing its state. Any other node with the same address is
-/// marked as replaced.
+/// marked as replaced, and a read replica with that address is removed.
 ///
 /// # Errors
-/// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no ID or no address.
+/// `NodeRemoved` if the node was removed or replaced. `Invalid` if it has no ID or no address, or is a read replica.
 pub(crate) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
     let mut node = upsert.node.ok_or(MetadataRejection::Invalid)?;
-    if node.node_id == 0 || node.address.is_empty() {
+    if node.node_id == 0 || node.address.is_empty() || read_replicas::is_listed(metadata, node.node_id) {
         return Err(MetadataRejection::Invalid);
     }
     if metadata.removed_node_ids.contains(&node.node_id) {
@@ -76,6 +82,7 @@ pub(crate) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
             other.set_state(NodeState::Replaced);
         }
     }
+    read_replicas::remove_where(metadata, |other| other.address == address);
     metadata.epoch += 1;
     Ok(true)
 }
@@ -113,16 +120,6 @@ pub(crate) fn set_state(metadata: &mut Metadata, command: &SetNodeState) -> Chan
     metadata.nodes[position].state = command.state;
     metadata.epoch += 1;
     Ok(true)
-}
-
-/// Returns the cluster's replication factor: the largest number of replicas that any group has.
-pub(crate) fn replication_factor(metadata: &Metadata) -> usize {
-    metadata
-        .groups
-        .iter()
-        .map(|group| group.replicas.len())
-        .max()
-        .unwrap_or(0)
 }
 
 /// Removes a node. A node with the same ID can never join again.

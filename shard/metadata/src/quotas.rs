@@ -6,18 +6,22 @@
 //! The leader applies a client's command to a copy of the metadata, and compares the usage before and after. Commands
 //! therefore need no quota checks of their own.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+mod ledger;
+
+use std::collections::BTreeMap;
 
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::error::{ApiError, Reason};
 use omma_proto::v1::{Collection, Field};
+use omma_proto_internal::Shared;
 use omma_proto_internal::v1::job_entry::Work;
-use omma_proto_internal::v1::{JobEntry, Metadata, MetadataCommand, MetadataOutcome, Quotas, SubscriptionEntry};
-use omma_raft::LogIndex;
+use omma_proto_internal::v1::{JobEntry, Metadata, Quotas, SubscriptionEntry};
 use prost::encoding::{message, string};
 
+pub(crate) use self::ledger::Ledger;
+use crate::deletion::is_listed_as_deleted;
 use crate::lookup::stored_collections;
-use crate::{jobs, state, subscriptions};
+use crate::{jobs, subscriptions};
 
 /// A field that classifies images has a weight matrix, and a name for each class, such as a tag. Each class counts as
 /// at least this many bytes toward the quota on weights. Otherwise a field with a tiny matrix could fill the metadata
@@ -30,7 +34,7 @@ struct CollectionResources<'a> {
     alias_count: usize,
     /// The jobs that have not ended.
     unfinished_jobs: Vec<&'a JobEntry>,
-    subscriptions: &'a [SubscriptionEntry],
+    subscriptions: &'a [Shared<SubscriptionEntry>],
 }
 
 impl CollectionResources<'_> {
@@ -188,18 +192,33 @@ fn add_usage(sum: &mut Usage, usage: &Usage) {
     }
 }
 
-fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
-    let mut alias_counts: HashMap<&str, usize> = HashMap::new();
-    for alias in &metadata.aliases {
-        *alias_counts.entry(&alias.collection).or_default() += 1;
+/// Measures the stored collections that satisfy `is_selected`.
+fn usage_by_collection(metadata: &Metadata, is_selected: impl Fn(&Collection) -> bool) -> Vec<(&Collection, Usage)> {
+    let mut collections = Vec::new();
+    let mut alias_counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut unfinished_jobs: BTreeMap<CollectionUid, Vec<&JobEntry>> = BTreeMap::new();
+    for collection in stored_collections(metadata) {
+        if is_selected(collection) {
+            collections.push(collection);
+            unfinished_jobs.insert(collection.uid(), Vec::new());
+            if !is_listed_as_deleted(metadata, collection.uid()) {
+                alias_counts.insert(&collection.name, 0);
+            }
+        }
     }
-    let mut unfinished_jobs: HashMap<CollectionUid, Vec<&JobEntry>> = HashMap::new();
+    for alias in &metadata.aliases {
+        if let Some(count) = alias_counts.get_mut(alias.collection.as_str()) {
+            *count += 1;
+        }
+    }
     for job in metadata.jobs.iter().filter(|job| !jobs::has_ended(job)) {
-        unfinished_jobs.entry(job.uid()).or_default().push(job);
+        if let Some(jobs) = unfinished_jobs.get_mut(&job.uid()) {
+            jobs.push(job);
+        }
     }
 
     let mut usages = Vec::new();
-    for collection in stored_collections(metadata) {
+    for collection in collections {
         let resources = CollectionResources {
             collection,
             // A live collection comes first, and takes the aliases of its name. Deleted collections have none.
@@ -217,54 +236,10 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
 /// name.
 pub fn usage_by_tenant(metadata: &Metadata) -> BTreeMap<&str, Usage> {
     let mut tenants: BTreeMap<&str, Usage> = BTreeMap::new();
-    for (collection, usage) in usage_by_collection(metadata) {
+    for (collection, usage) in usage_by_collection(metadata, |_| true) {
         add_usage(tenants.entry(&collection.tenant).or_default(), &usage);
     }
     tenants
-}
-
-/// Returns the usage of each scope whose limit applies to the caller.
-fn usage_by_scope<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<QuotaScope<'a>, Usage> {
-    let caller_collections: HashSet<&str> = quotas.caller_collections.iter().map(String::as_str).collect();
-    let mut scope_usages: BTreeMap<QuotaScope<'a>, Usage> = BTreeMap::new();
-    for (collection, usage) in usage_by_collection(metadata) {
-        add_usage(scope_usages.entry(QuotaScope::Cluster).or_default(), &usage);
-        if quotas.ignore_tenant_limits || collection.tenant.is_empty() {
-            continue;
-        }
-
-        add_usage(
-            scope_usages.entry(QuotaScope::Tenant(&collection.tenant)).or_default(),
-            &usage,
-        );
-        if caller_collections.contains(collection.name.as_str()) {
-            add_usage(scope_usages.entry(QuotaScope::Credentials).or_default(), &usage);
-        }
-    }
-    scope_usages
-}
-
-/// Returns the outcome that `command` would have.
-///
-/// # Errors
-/// `QUOTA_EXCEEDED` if the command would increase a usage beyond its limit. A usage that already exceeds it can still
-/// be reduced.
-pub fn dry_run(metadata: &Metadata, command: MetadataCommand, quotas: &Quotas) -> Result<MetadataOutcome, ApiError> {
-    let mut updated_metadata = metadata.clone();
-    let outcome = state::apply(&mut updated_metadata, LogIndex(metadata.version), command);
-
-    let usage_before = usage_by_scope(metadata, quotas);
-    let usage_after = usage_by_scope(&updated_metadata, quotas);
-    let total = usage_after.get(&QuotaScope::Cluster).copied().unwrap_or_default();
-    for (index, resource) in RESOURCES.iter().enumerate() {
-        for (scope, usage) in &usage_after {
-            let previous = usage_before.get(scope).map_or(0, |usage| usage[index]);
-            if usage[index] > previous {
-                resource.check(*scope, usage[index], total[index] - usage[index], quotas)?;
-            }
-        }
-    }
-    Ok(outcome)
 }
 
 impl Resource {

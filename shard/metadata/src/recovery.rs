@@ -33,6 +33,11 @@ pub(crate) fn complete(metadata: &mut Metadata, command: CompleteRecovery) -> bo
     metadata.groups = command.groups;
     metadata.slot_moves = command.slot_moves;
     metadata.last_move_id = command.last_move_id;
+    // Read replicas may have writes that the survivors lack. They are fenced off, and join again without their data.
+    metadata.read_replicas.clear();
+    for group in &mut metadata.groups {
+        group.read_replicas.clear();
+    }
     for node in command.lost_nodes {
         mark_replaced(metadata, node);
     }
@@ -74,7 +79,8 @@ fn merge_collection(metadata: &mut Metadata, mut newer: CollectionEntry) {
             .as_ref()
             .is_some_and(|known| known.uid() == collection.uid())
     };
-    let mut entries = metadata.collections.iter_mut().chain(deleted_entries);
+    let live_entries = metadata.collections.iter_mut().map(|entry| &mut **entry);
+    let mut entries = live_entries.chain(deleted_entries);
     if let Some(entry) = entries.find(has_same_uid) {
         entry.last_field_id = entry.last_field_id.max(newer.last_field_id);
         entry.last_subscription_id = entry.last_subscription_id.max(newer.last_subscription_id);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use omma_cluster::uid::HasUid;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::v1::Collection;
+use omma_proto_internal::SharedList;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
     IdempotencyKey, Metadata, MetadataCommand, MetadataRejection, RememberedRequest, RestoreCollection,
@@ -105,7 +106,7 @@ fn strip_large_fields(command: &mut MetadataCommand) {
 
 /// Evicts the oldest request of the caller with the most requests, so that a busy caller cannot displace the requests
 /// of other callers.
-fn evict_one(requests: &mut Vec<RememberedRequest>) {
+fn evict_one(requests: &mut SharedList<RememberedRequest>) {
     let caller = |request: &RememberedRequest| idempotency_key(request).map(|idempotency_key| idempotency_key.caller);
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
     for request in requests.iter() {

@@ -86,8 +86,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
 pub(crate) fn finish(metadata: &mut Metadata, finish: &FinishRestore) -> CommandResult {
     let entry = metadata
         .collections
-        .iter_mut()
-        .find(|entry| subscriptions::has_uid(entry, finish.uid()))
+        .find_mut(|entry| subscriptions::has_uid(entry, finish.uid()))
         .ok_or(MetadataRejection::CollectionNotFound)?;
     let collection = entry.collection.get_or_insert_default();
     let status = collection

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
+use omma_proto_internal::SharedList;
 use omma_proto_internal::v1::{IdempotencyKey, Metadata, MetadataRejection, SavedResponse};
 use prost::Message;
 
@@ -46,7 +47,7 @@ pub(crate) fn store(metadata: &mut Metadata, response: SavedResponse) -> ChangeR
 }
 
 /// Removes the oldest response of the caller that uses the most space, until the rest fit into [`MAX_TOTAL_BYTES`].
-fn evict(responses: &mut Vec<SavedResponse>) {
+fn evict(responses: &mut SharedList<SavedResponse>) {
     let caller = |response: &SavedResponse| response.request.as_ref().map(|request| request.caller);
     let charged_bytes = |response: &SavedResponse| response.encoded_len().max(MIN_CHARGED_BYTES);
 

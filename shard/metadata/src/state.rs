@@ -10,8 +10,8 @@ use omma_raft::LogIndex;
 
 use crate::effect::{ChangeResult, CommandResult, Effect};
 use crate::{
-    aliases, collections, deletion, erasure, feature_level, fields, groups, jobs, models, moves, nodes, recovery,
-    requests, restores, saved_responses, subscriptions,
+    aliases, collections, deletion, erasure, feature_level, fields, groups, jobs, models, moves, nodes, read_replicas,
+    recovery, replication, requests, restores, saved_responses, subscriptions,
 };
 
 /// The job ID in the outcome of a command that started no job.
@@ -88,6 +88,16 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::EndMove(end)) => without_collection(moves::end(metadata, &end)),
         Some(Command::PreferLeader(prefer)) => without_collection(moves::prefer_leader(metadata, &prefer)),
         Some(Command::SetGroups(set)) => without_collection(groups::set_target_count(metadata, &set)),
+        Some(Command::SetReplication(set)) => {
+            let active_node_count = nodes::active_count(metadata);
+            without_collection(replication::set_factor(metadata, &set, active_node_count))
+        }
+        Some(Command::PutReadReplica(node)) => without_collection(read_replicas::upsert(metadata, node)),
+        Some(Command::OfferReadReplica(offer)) => without_collection(read_replicas::offer(metadata, &offer)),
+        Some(Command::RemoveReadReplica(remove)) => {
+            let changed = read_replicas::remove_where(metadata, |node| node.node_id == remove.node_id);
+            without_collection(Ok(changed))
+        }
         Some(Command::AddGroup(add)) => without_collection(groups::add(metadata, add)),
         Some(Command::BeginSlotMove(begin)) => without_collection(groups::begin_slot_move(metadata, begin)),
         Some(Command::SwitchSlots(switch)) => without_collection(groups::switch_slots(metadata, &switch)),

@@ -1,28 +1,33 @@
 //! Persists the metadata, and connects it to Raft.
 //!
-//! The metadata is small, so every change rewrites all of it. Subscriptions (stored queries) are the exception: they
-//! have a separate key, which is written only when they change.
+//! Each command is applied to a copy of the metadata, which shares all entries with the original. Only the records in
+//! which the two then differ are stored, and sent to readers. Snapshots have the whole metadata.
 //!
 //! The metadata includes the *feature level*, a cluster-wide version number that is raised after a rolling upgrade. The
 //! state machine fails if this binary does not support that level.
 //!
 //! A *table* is one keyspace of the key-value store, like a column family in RocksDB.
 
-use std::sync::Arc;
+mod storage;
+
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use omma_proto_internal::v1::{Metadata, MetadataCommand};
-use omma_raft::format::{damaged, message_with_checksum, read_message, read_payload, with_checksum};
+use omma_cluster::metadata_records;
+use omma_common::error::ApiError;
+use omma_proto_internal::v1::{DigestAtIndex, GetMetadataRequest, Metadata, MetadataCommand, MetadataOutcome, Quotas};
+use omma_raft::format::{damaged, read_payload, with_checksum};
 use omma_raft::state_machine::{CommittedEntry, SnapshotChunks, StateMachine, StateMachineError};
 use omma_raft::store::{Batch, Store, Table};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
 
+use crate::quotas::Ledger;
+use crate::readers::{self, ChangedKeys, History, Update};
 use crate::{feature_level, state};
 
 const TABLE: &str = "metadata";
-const STATE_KEY: &[u8] = b"state";
-const SUBSCRIPTIONS_KEY: &[u8] = b"subscriptions";
 const RAFT_KEY: &[u8] = b"raft_state";
 /// Maximum size of a snapshot. A single chunk is enough, because the numbers of collections and nodes are limited.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 32 << 20;
@@ -33,6 +38,16 @@ pub struct MetadataStateMachine {
     store: Store,
     table: Table,
     current: Arc<watch::Sender<Arc<Metadata>>>,
+    /// Is updated before `current`, so that it never lacks a change that a reader can see.
+    history: Arc<Mutex<History>>,
+    ledger: Arc<Mutex<Ledger>>,
+    latest_digest: Arc<Mutex<CachedDigest>>,
+}
+
+#[derive(Default)]
+struct CachedDigest {
+    metadata: Weak<Metadata>,
+    digest: Bytes,
 }
 
 impl MetadataStateMachine {
@@ -42,21 +57,16 @@ impl MetadataStateMachine {
     /// Fails if the metadata cannot be read, is corrupt, or has a feature level that this version does not support.
     pub fn open(store: Store) -> Result<Self, StateMachineError> {
         let table = store.table(TABLE)?;
-        let read = |key| -> Result<Metadata, StateMachineError> {
-            table
-                .get(key)?
-                .map_or(Ok(Metadata::default()), |value| Ok(read_message("metadata", &value)?))
-        };
-        let metadata = Metadata {
-            subscriptions: read(SUBSCRIPTIONS_KEY)?.subscriptions,
-            ..read(STATE_KEY)?
-        };
+        let metadata = storage::load(&table)?;
         feature_level::check(&metadata)?;
 
         Ok(Self {
             store,
             table,
             current: Arc::new(watch::Sender::new(Arc::new(metadata))),
+            history: Arc::default(),
+            ledger: Arc::default(),
+            latest_digest: Arc::default(),
         })
     }
 
@@ -75,31 +85,43 @@ impl MetadataStateMachine {
         &self.table
     }
 
-    /// Writes the metadata and Raft's state in one batch. Must run before [`Self::publish`], because it detects changed
-    /// subscriptions by comparing them with the published metadata.
-    fn save(&self, metadata: &Metadata, raft_state: &Bytes) -> Result<(), StateMachineError> {
-        let mut batch = Batch::default();
-        let mut without_subscriptions = metadata.clone();
-        let subscriptions = std::mem::take(&mut without_subscriptions.subscriptions);
-
-        batch.insert(STATE_KEY, message_with_checksum(&without_subscriptions));
-        if subscriptions != self.current().subscriptions {
-            let only_subscriptions = Metadata {
-                subscriptions,
-                ..Metadata::default()
+    /// Returns a 16-byte digest of the current metadata, with its version in place of the log index. Replicas of all
+    /// releases compare it, so it hashes the whole encoding. It is computed at most once for each version.
+    pub fn digest(&self) -> DigestAtIndex {
+        let mut cached = self.latest_digest.lock();
+        let metadata = self.current();
+        if !cached.metadata.ptr_eq(&Arc::downgrade(&metadata)) {
+            let hash = blake3::hash(&metadata.encode_to_vec());
+            *cached = CachedDigest {
+                metadata: Arc::downgrade(&metadata),
+                digest: Bytes::copy_from_slice(&hash.as_bytes()[..16]),
             };
-            batch.insert(SUBSCRIPTIONS_KEY, message_with_checksum(&only_subscriptions));
         }
-        batch.insert(RAFT_KEY, with_checksum(raft_state));
-
-        self.table.apply(batch)?;
-        Ok(())
+        DigestAtIndex {
+            applied_index: metadata.version,
+            digest: cached.digest.clone(),
+        }
     }
 
-    fn publish(&self, metadata: Metadata) {
-        if metadata != **self.current.borrow() {
-            self.current.send_replace(Arc::new(metadata));
-        }
+    /// Returns what the sender of `request` lacks of this node's current metadata.
+    pub fn update_for(&self, request: &GetMetadataRequest) -> Update {
+        readers::update(&self.current(), request, |version| {
+            self.history.lock().keys_since(version)
+        })
+    }
+
+    /// Returns the outcome that `command` would have on the current metadata.
+    ///
+    /// # Errors
+    /// `QUOTA_EXCEEDED` if the command would increase a usage beyond its limit.
+    pub fn dry_run(&self, command: MetadataCommand, quotas: &Quotas) -> Result<MetadataOutcome, ApiError> {
+        self.ledger.lock().dry_run(&self.current(), command, quotas)
+    }
+
+    /// Writes `batch` and Raft's state atomically.
+    fn save(&self, mut batch: Batch, raft_state: &Bytes) -> Result<(), StateMachineError> {
+        batch.insert(RAFT_KEY, with_checksum(raft_state));
+        Ok(self.table.apply(batch)?)
     }
 }
 
@@ -112,22 +134,37 @@ impl StateMachine for MetadataStateMachine {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateMachineError> {
-        let mut metadata = (*self.current()).clone();
+        let mut metadata = self.current();
         let mut outcomes = Vec::with_capacity(entries.len());
+        let mut batch = Batch::default();
+        let mut changes = Vec::new();
         for CommittedEntry { index, command } in entries {
+            let Some(command) = command else {
+                outcomes.push(Bytes::new());
+                continue;
+            };
             // A command that cannot be decoded becomes an empty command, which `state::apply` rejects as invalid.
-            let command = command.map(|bytes| MetadataCommand::decode(bytes).unwrap_or_default());
-            let outcome = command.map(|command| state::apply(&mut metadata, index, command));
-            feature_level::check(&metadata)?;
-            outcomes.push(
-                outcome
-                    .map(|outcome| outcome.encode_to_vec().into())
-                    .unwrap_or_default(),
-            );
+            let command = MetadataCommand::decode(command).unwrap_or_default();
+            let mut updated = Metadata::clone(&metadata);
+            outcomes.push(state::apply(&mut updated, index, command).encode_to_vec().into());
+            feature_level::check(&updated)?;
+
+            let records = metadata_records::diff(&metadata, &updated);
+            if !records.is_empty() {
+                storage::add_records(&mut batch, index, &records);
+                changes.push(ChangedKeys::new(&metadata, &updated, records));
+                metadata = Arc::new(updated);
+            }
         }
 
-        self.save(&metadata, &raft_state)?;
-        self.publish(metadata);
+        if storage::is_stored_whole(&self.table)? {
+            batch = storage::replace_all(&self.table, &metadata)?;
+        }
+        self.save(batch, &raft_state)?;
+        if !changes.is_empty() {
+            self.history.lock().extend(changes);
+            self.current.send_replace(metadata);
+        }
         Ok(outcomes)
     }
 
@@ -153,94 +190,13 @@ impl StateMachine for MetadataStateMachine {
         let metadata = Metadata::decode(&bytes[..]).map_err(|error| damaged("metadata snapshot", error.to_string()))?;
         feature_level::check(&metadata)?;
 
-        self.save(&metadata, &raft_state)?;
+        self.save(storage::replace_all(&self.table, &metadata)?, &raft_state)?;
         self.flush()?;
-        self.publish(metadata);
+        *self.history.lock() = History::default();
+        self.current.send_replace(Arc::new(metadata));
         Ok(())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use omma_proto_internal::v1::metadata_command::Command;
-    use omma_proto_internal::v1::{FormCluster, Group, Node, RaiseFeatureLevel};
-    use omma_raft::LogIndex;
-
-    use super::*;
-    use crate::feature_level::UnknownFeatureLevel;
-
-    fn machine() -> (tempfile::TempDir, Store, MetadataStateMachine) {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path(), 64 << 20).unwrap();
-        let machine = MetadataStateMachine::open(store.clone()).unwrap();
-        (dir, store, machine)
-    }
-
-    #[test]
-    fn a_replica_stops_at_an_unknown_feature_level_and_changes_nothing() {
-        let (_dir, store, machine) = machine();
-        let form = FormCluster {
-            cluster_id: "c".into(),
-            nodes: vec![Node {
-                node_id: 1,
-                ..Node::default()
-            }],
-            groups: vec![Group {
-                group_id: 1,
-                ..Group::default()
-            }],
-            encoder_space: None,
-            feature_level: 0,
-            default_model: "m".into(),
-        };
-
-        let apply = |index, command| {
-            let command = MetadataCommand {
-                command: Some(command),
-                request: None,
-            };
-            let command = Some(command.encode_to_vec().into());
-            machine.apply(
-                vec![CommittedEntry {
-                    index: LogIndex(index),
-                    command,
-                }],
-                Bytes::new(),
-            )
-        };
-        let is_level_too_new = |error: StateMachineError| match error {
-            StateMachineError::Other(error) => error
-                .downcast_ref()
-                .is_some_and(|UnknownFeatureLevel(level)| *level > feature_level::MAX_FEATURE_LEVEL),
-            _ => false,
-        };
-        let raise_to = |feature_level| Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level });
-
-        apply(1, Command::FormCluster(form)).unwrap();
-        let too_old = Metadata {
-            feature_level: feature_level::MIN_FEATURE_LEVEL - 1,
-            ..Metadata::default()
-        };
-        assert!(feature_level::check(&too_old).is_err());
-
-        apply(2, raise_to(feature_level::MAX_FEATURE_LEVEL)).unwrap();
-        let before = machine.current();
-        assert!(apply(3, raise_to(feature_level::MAX_FEATURE_LEVEL + 1)).is_err_and(is_level_too_new));
-        assert_eq!(machine.current(), before);
-
-        // A newer version may also send its metadata in a snapshot, or leave it on the disk.
-        let newer_metadata = Metadata {
-            feature_level: feature_level::MAX_FEATURE_LEVEL + 1,
-            ..(*before).clone()
-        };
-        let snapshot = Bytes::from(newer_metadata.encode_to_vec());
-        assert!(
-            machine
-                .install(Bytes::new(), Box::new(std::iter::once(Ok(snapshot))))
-                .is_err_and(is_level_too_new)
-        );
-        assert!(MetadataStateMachine::open(store.clone()).is_ok());
-        machine.save(&newer_metadata, &Bytes::new()).unwrap();
-        assert!(MetadataStateMachine::open(store).err().is_some_and(is_level_too_new));
-    }
-}
+mod tests;

@@ -9,8 +9,10 @@ use std::ops::Range;
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
+use omma_proto_internal::Shared;
 use omma_proto_internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRejection, SubscriptionEntry};
 use prost::Message;
+use prost::encoding::encoded_len_varint;
 
 use crate::effect::ChangeResult;
 use crate::lookup::stored_entries;
@@ -27,7 +29,7 @@ fn positions(metadata: &Metadata, uid: CollectionUid) -> Range<usize> {
 }
 
 /// Returns the subscriptions of a collection, ordered by ID.
-pub fn collection_subscriptions(metadata: &Metadata, uid: CollectionUid) -> &[SubscriptionEntry] {
+pub fn collection_subscriptions(metadata: &Metadata, uid: CollectionUid) -> &[Shared<SubscriptionEntry>] {
     &metadata.subscriptions[positions(metadata, uid)]
 }
 
@@ -65,14 +67,10 @@ pub fn is_feed(entry: &SubscriptionEntry) -> bool {
 }
 
 /// Returns the bytes that a subscription counts toward quotas. Its IDs are excluded, because a restore changes them.
-pub(crate) fn quota_bytes(entry: &SubscriptionEntry) -> usize {
-    let ids = SubscriptionEntry {
-        id: entry.id,
-        collection_uid: entry.collection_uid,
-        field_id: entry.field_id,
-        ..SubscriptionEntry::default()
-    };
-    entry.encoded_len() - ids.encoded_len()
+pub(crate) fn quota_bytes(entry: &Shared<SubscriptionEntry>) -> usize {
+    // Each of these fields has a tag of one byte, and is omitted if it is 0.
+    let field_bytes = |id: u64| if id == 0 { 0 } else { 1 + encoded_len_varint(id) };
+    entry.encoded_len() - field_bytes(entry.id) - field_bytes(entry.collection_uid) - field_bytes(entry.field_id.into())
 }
 
 /// Creates a subscription and assigns its ID.
@@ -81,6 +79,7 @@ pub(crate) fn quota_bytes(entry: &SubscriptionEntry) -> usize {
 /// Fails if the collection or the field does not exist, if the subscription is invalid, if its name is taken, or if the
 /// collection's subscriptions would exceed their limits.
 pub(crate) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
+    let mut new_entry: Shared<SubscriptionEntry> = new_entry.into();
     let uid = new_entry.uid();
     let position = metadata
         .collections
@@ -105,9 +104,8 @@ pub(crate) fn create(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> C
     let id = last_id.checked_add(1).ok_or(MetadataRejection::Invalid)?;
     metadata.collections[position].last_subscription_id = id;
     let end = positions(metadata, uid).end;
-    metadata
-        .subscriptions
-        .insert(end, SubscriptionEntry { id, ..new_entry });
+    new_entry.id = id;
+    metadata.subscriptions.insert(end, new_entry);
     Ok(true)
 }
 
@@ -146,12 +144,15 @@ fn validate(new_entry: &SubscriptionEntry, entry: &CollectionEntry) -> Result<()
 /// # Errors
 /// Fails if [`create`] does.
 pub(crate) fn restore(metadata: &mut Metadata, new_entry: SubscriptionEntry) -> ChangeResult {
-    for existing in collection_subscriptions(metadata, new_entry.uid()) {
+    let namesake = collection_subscriptions(metadata, new_entry.uid())
+        .iter()
+        .find(|existing| subscription_name(existing) == subscription_name(&new_entry));
+    if let Some(existing) = namesake {
         let identical = SubscriptionEntry {
             id: existing.id,
             ..new_entry.clone()
         };
-        if *existing == identical {
+        if **existing == identical {
             return Ok(false);
         }
     }

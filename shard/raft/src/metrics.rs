@@ -25,6 +25,8 @@ omma_server::metrics! {
     APPLIED_ENTRIES: Counter =
         Counter::new("omma_applied_entries_total", "Committed entries applied, including those replayed at startup.");
     SNAPSHOTS: Counter = Counter::new("omma_snapshots_installed_total", "Snapshots received and installed.");
+    SNAPSHOT_SENT_BYTES: Counter =
+        Counter::new("omma_snapshot_sent_bytes_total", "Bytes of snapshots and their indexes sent to other replicas.");
 }
 
 /// Returns how many entries the replicas of this process have applied.

@@ -38,6 +38,10 @@ pub enum StateMachineError {
 /// The data of a snapshot, in chunks of at most about 1 MiB. The iterator performs blocking I/O.
 pub type SnapshotChunks = Box<dyn Iterator<Item = Result<Bytes, StateMachineError>> + Send>;
 
+/// Data that accompanies a snapshot to save its receiver work, such as indexes, in chunks of at most about 1 MiB. The
+/// receiver may get only the first chunks, or none. The iterator performs blocking I/O.
+pub type DerivedChunks = Box<dyn Iterator<Item = Bytes> + Send>;
+
 /// The state that a Raft group replicates.
 ///
 /// All methods may block, and are called on blocking threads. At most one call of `apply` or `install` runs at a time;
@@ -84,4 +88,23 @@ pub trait StateMachine: Send + Sync + 'static {
     /// # Errors
     /// Fails if the snapshot is unreadable or damaged, or cannot be stored.
     fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateMachineError>;
+
+    /// Returns the derived data of the snapshot that has just been taken. No entry is applied between the two calls.
+    /// The chunks are often never read, so the call must be cheap.
+    fn derived_chunks(&self) -> DerivedChunks {
+        Box::new(std::iter::empty())
+    }
+
+    /// Installs a snapshot like [`StateMachine::install`], with the help of the leader's derived data.
+    ///
+    /// # Errors
+    /// Fails like [`StateMachine::install`], but never because of the derived data.
+    fn install_with_derived(
+        &self,
+        raft_state: Bytes,
+        chunks: SnapshotChunks,
+        _derived_chunks: DerivedChunks,
+    ) -> Result<(), StateMachineError> {
+        self.install(raft_state, chunks)
+    }
 }

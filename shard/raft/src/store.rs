@@ -11,6 +11,7 @@
 mod batch;
 mod erasure;
 mod integrity;
+mod loader;
 mod recovery;
 mod view;
 
@@ -29,6 +30,7 @@ use parking_lot::Mutex;
 pub use self::batch::Batch;
 pub use self::batch::{Lookup, StagedTable};
 pub use self::erasure::{JOURNAL_BYTES, ReplacedFiles};
+pub use self::loader::TableLoader;
 use self::view::SnapshotTracker;
 pub use self::view::TableView;
 

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_metadata::quotas;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
 use omma_proto_internal::v1::{MetadataCommand, MetadataOutcome, Quotas};
 use omma_raft::group::Barrier;
@@ -50,12 +49,12 @@ impl Admission {
 
         // Wait until all committed changes are applied, so that the dry run starts from the latest metadata.
         replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let metadata = self.cluster.metadata.current();
+        let metadata = self.cluster.metadata.clone();
         // The blocking task keeps running if this future is canceled. The task therefore owns the permit, so that the
         // next change cannot start before the dry run has ended.
         let (bytes, dry_run, permit) = blocking(move || {
             let bytes = command.encode_to_vec();
-            let dry_run = quotas::dry_run(&metadata, command, &quotas);
+            let dry_run = metadata.dry_run(command, &quotas);
             (bytes, dry_run, permit)
         })
         .await;

@@ -31,10 +31,12 @@ const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
         SHARDS,
         &["Vote", "Append", "StreamAppend", "InstallSnapshot", "TransferLeader"],
     ),
+    ("omma.internal.v1.RaftService", SHARDS, &["OfferSnapshot"]),
+    ("omma.internal.v1.RaftService", SHARDS, &["GetReadIndex"]),
     (
         "omma.internal.v1.PlacementService",
         SHARDS,
-        &["ObserveNode", "ChangeMembers", "GetReadIndex"],
+        &["ObserveNode", "ChangeMembers"],
     ),
     (
         "omma.internal.v1.PlacementService",
@@ -100,7 +102,7 @@ const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         SHARDS_AND_COORDINATORS,
-        &["GetKeptCopies", "ChangeDuplicates"],
+        &["GetFileParts", "GetKeptCopies", "ChangeDuplicates"],
     ),
     (
         "omma.internal.v1.ShardService",

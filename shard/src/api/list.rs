@@ -148,6 +148,7 @@ impl GroupRead {
             period,
             max_rarer_values: request.max_rarer_values as usize,
             only_values: &request.only_values,
+            include_schema: request.include_schema,
             slots: Some(&slots),
         };
         let counts = self.state.count_values(self.header.uid(), &options);

@@ -4,13 +4,11 @@
 //! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
 //! cluster raises its level only when all nodes support the new one, which makes rolling upgrades safe.
 
-use std::collections::HashSet;
-
 use omma_cluster::generation::GENERATION_HEADER;
-use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_metadata::deletion::uid_of;
+use omma_metadata::read_replicas::MAX_READ_REPLICAS;
+use omma_metadata::readers::Update;
 use omma_metadata::{feature_level, saved_responses};
 use omma_proto::v1::NodeState;
 use omma_proto_internal::v1::metadata_command::Command;
@@ -57,25 +55,27 @@ impl MetadataService for Node {
             return Err(cluster_forming().into());
         }
 
-        let is_other_cluster = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
-        let has_changed = is_other_cluster || metadata.version > request.known_version;
-        Ok(Response::new(GetMetadataResponse {
-            metadata: has_changed
-                .then(|| trim_for_coordinators(&metadata, CollectionUid(request.backup_collection_uid))),
-            // The types of computed fields, such as OCR, that users can add to a collection.
-            sources: if has_changed {
-                sources::user_addable_sources()
-            } else {
-                Vec::new()
-            },
+        let mut response = GetMetadataResponse {
             // If the coordinator is handling a retry, this is the response that the first attempt got.
             saved_response: request
                 .saved_response_for
-                .and_then(|request| saved_responses::find(&metadata, &request)),
+                .as_ref()
+                .and_then(|request| saved_responses::find(&metadata, request)),
             leaders: self.leader_hints(),
             // The score calibration of each loaded model, and whether the model supports text queries.
             model_traits: self.models.traits_by_vector_space(),
-        }))
+            ..GetMetadataResponse::default()
+        };
+        match self.cluster.metadata.update_for(&request) {
+            Update::Unchanged => {}
+            Update::Changes(changes) => response.changes = Some(changes),
+            Update::Whole(metadata) => {
+                response.metadata = Some(*metadata);
+                // The types of computed fields, such as OCR, that users can add to a collection.
+                response.sources = sources::user_addable_sources();
+            }
+        }
+        Ok(Response::new(response))
     }
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
@@ -116,12 +116,25 @@ impl MetadataService for Node {
         let request = request.into_inner();
         let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;
-        let node = request.node.ok_or_else(|| errors::missing_field("node"))?;
-        check_address(&self.cluster, &metadata, &node).await?;
+        let command = if let Some(node) = request.read_replica {
+            // A read replica repeats its request every few seconds, which must not grow the log.
+            let replica = self.replicas.metadata();
+            replica.read_barrier(Barrier::Linearizable, deadline).await?;
+            if self.cluster.metadata.current().read_replicas.contains(&node) {
+                let cluster_id = metadata.cluster_id.clone();
+                return Ok(Response::new(JoinResponse { cluster_id }));
+            }
+            check_listener(&self.cluster, &node).await?;
+            Command::PutReadReplica(node)
+        } else {
+            let node = request.node.ok_or_else(|| errors::missing_field("node"))?;
+            check_address(&self.cluster, &metadata, &node).await?;
+            Command::PutNode(PutNode { node: Some(node) })
+        };
 
         // The placement controller later adds the new node to the metadata group as a learner.
         let command = MetadataCommand {
-            command: Some(Command::PutNode(PutNode { node: Some(node) })),
+            command: Some(command),
             request: None,
         };
         let Some(Outcome::Rejection(rejection)) = self.cluster.propose(command, deadline).await?.outcome else {
@@ -136,6 +149,10 @@ impl MetadataService for Node {
                                data folder and start it as a new node";
                 (Reason::NodeRemoved, message.to_owned())
             }
+            MetadataRejection::TooManyReadReplicas => (
+                Reason::QuotaExceeded,
+                format!("the cluster already has the maximum of {MAX_READ_REPLICAS} read replicas"),
+            ),
             rejection => (
                 Reason::InvalidArgument,
                 format!("the metadata leader rejected the node: {rejection:?}"),
@@ -143,27 +160,6 @@ impl MetadataService for Node {
         };
         Err(ApiError::new(reason, message).into())
     }
-}
-
-/// Returns the metadata without the large parts that only shard nodes need. These include the query embeddings of
-/// subscriptions (saved searches). The embeddings of the collection `backup_uid` are kept, because the coordinator
-/// needs them to back up that collection.
-fn trim_for_coordinators(metadata: &Metadata, backup_uid: CollectionUid) -> Metadata {
-    let mut metadata = Metadata {
-        recent_requests: Vec::new(),
-        saved_responses: Vec::new(),
-        ..metadata.clone()
-    };
-    // Access to a job is checked by the name of its collection. Hide the jobs of deleted collections, because their
-    // names may have been given to other users.
-    let deleted_uids: HashSet<CollectionUid> = metadata.deleted_collections.iter().map(uid_of).collect();
-    metadata.jobs.retain(|job| !deleted_uids.contains(&job.uid()));
-    for entry in &mut metadata.subscriptions {
-        if entry.uid() != backup_uid {
-            entry.embedding.clear();
-        }
-    }
-    metadata
 }
 
 /// Rejects commands that only the metadata leader itself may propose, because they are dangerous. For example, a
@@ -203,6 +199,11 @@ async fn check_address(cluster: &Cluster, metadata: &Metadata, node: &proto::Nod
         }
     }
 
+    check_listener(cluster, node).await
+}
+
+/// Checks that `node` is the one that responds at its address.
+async fn check_listener(cluster: &Cluster, node: &proto::Node) -> ApiResult<()> {
     let (reason, message) = match peers::discover(&cluster.dialer, &node.address, DiscoverRequest {}).await {
         Ok(peer) if peer.node_id == node.node_id => return Ok(()),
         Ok(peer) => {
@@ -291,6 +292,7 @@ mod tests {
                 cluster_id: id.into(),
                 encoder_space: space.clone(),
                 node: None,
+                read_replica: None,
                 feature_level: 0,
             };
             check_join(metadata, &request).err().map(|error| error.reason)

@@ -51,7 +51,7 @@ impl GroupRead {
                 let mut images = evaluator.select(namespace, expiry.as_ref());
                 if !field.depends_on_other_images() {
                     let has_value = any_of(field.attribute_names().map(exists));
-                    images.remove_all(&evaluator.index.select(&has_value));
+                    images.remove_all(&evaluator.select_within(&has_value, Some(&images)));
                 }
                 images
             })

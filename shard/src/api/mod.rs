@@ -9,6 +9,7 @@ mod duplicates;
 mod encode;
 mod errors;
 mod events;
+mod file_parts;
 mod group_commit;
 mod keyword_statistics;
 mod list;
@@ -45,15 +46,15 @@ use omma_proto_internal::v1::{
     AnnounceSchemaRequest, AnnounceSchemaResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
     ChangeDuplicatesRequest, ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest,
     DeleteImagesResponse, DropCollectionRequest, DropCollectionResponse, EncodeImageRequest, EncodeImageResponse,
-    EncodeTextRequest, EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
-    GetKeptCopiesRequest, GetKeptCopiesResponse, GetNodeStatusRequest, GetNodeStatusResponse, ImportRecordsRequest,
-    ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
-    LocateImageRequest, LocateImageResponse, MatchImagesRequest, MatchImagesResponse, PollEventsRequest,
-    PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
-    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse, ReadWeightsRequest,
-    ReadWeightsResponse, ReplayUpsertRequest, ReplayUpsertResponse, SearchGroupRequest, SearchGroupResponse,
-    SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse, UpsertImagesRequest,
-    UpsertImagesResponse,
+    EncodeTextRequest, EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetFilePartsRequest,
+    GetFilePartsResponse, GetImagesRequest, GetImagesResponse, GetKeptCopiesRequest, GetKeptCopiesResponse,
+    GetNodeStatusRequest, GetNodeStatusResponse, ImportRecordsRequest, ImportRecordsResponse, ListGroupEventsRequest,
+    ListGroupEventsResponse, ListGroupRequest, ListGroupResponse, LocateImageRequest, LocateImageResponse,
+    MatchImagesRequest, MatchImagesResponse, PollEventsRequest, PollEventsResponse, PrepareModelRequest,
+    PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, ReadGroupBackupRequest,
+    ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse, ReadWeightsRequest, ReadWeightsResponse,
+    ReplayUpsertRequest, ReplayUpsertResponse, SearchGroupRequest, SearchGroupResponse, SearchGroupsRequest,
+    SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse, UpsertImagesRequest, UpsertImagesResponse,
 };
 use omma_raft::group::RaftApi;
 use omma_server::fair::QuotaGuard;
@@ -195,6 +196,7 @@ shard_service! {
     match_images(MatchImagesRequest) -> MatchImagesResponse = match_images;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
     get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = get_kept_copies;
+    get_file_parts(GetFilePartsRequest) -> GetFilePartsResponse = get_file_parts;
     locate_image(LocateImageRequest) -> LocateImageResponse = locate;
     encode_image(EncodeImageRequest) -> EncodeImageResponse = encode_image;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;

@@ -33,17 +33,6 @@ impl PlacementService for Node {
         Ok(Response::new(self.cluster.observe().await))
     }
 
-    async fn get_read_index(&self, request: Request<GetReadIndexRequest>) -> RpcResult<GetReadIndexResponse> {
-        let deadline = Deadline::from_metadata(request.metadata());
-        let group_id = request.into_inner().group_id;
-        let raft_groups = &self.replicas.storage.raft_groups;
-        let replica = raft_groups
-            .get(group_id)
-            .ok_or_else(|| errors::unknown_group(group_id))?;
-        let log_index = replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        Ok(Response::new(GetReadIndexResponse { log_index: log_index.0 }))
-    }
-
     async fn change_members(&self, request: Request<ChangeMembersRequest>) -> RpcResult<ChangeMembersResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
         let ChangeMembersRequest {

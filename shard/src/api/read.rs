@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use omma_cluster::uid::HasUid;
 use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -84,6 +85,12 @@ impl ShardApi {
             // Also wait for the log entry that gave the group the hash slots that the sender expects it to have.
             if let Barrier::AtLeast(index) = &mut barrier {
                 *index = LogIndex(header.slot_assignment_log_index).max(*index);
+            }
+            // A follower that is still building its indexes would search slowly, so it leaves the read to the leader.
+            let max_unindexed = self.node.cluster.config.flags.max_unindexed;
+            if barrier == Barrier::UpToDate && !raft.is_leader() && state.indexing_backlog(header.uid()) > max_unindexed
+            {
+                barrier = Barrier::Linearizable;
             }
             let span =
                 telemetry::child_span_if_traced(|| tracing::debug_span!("read barrier", group = header.group_id));
@@ -216,6 +223,6 @@ pub(super) fn barrier_for_consistency(consistency: i32, min_applied_index: u64) 
     match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,
         Ok(Consistency::Session) => Barrier::AtLeast(LogIndex(min_applied_index)),
-        _ => Barrier::Linearizable,
+        _ => Barrier::UpToDate,
     }
 }

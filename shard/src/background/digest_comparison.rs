@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use crate::admission::Admission;
 use crate::cluster::Cluster;
 use crate::cluster::peers::DigestClients;
+use crate::cluster::read_replica::is_voting_node;
 use crate::metrics::{DIGEST_MISMATCHES, DIGESTS_COMPARED};
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(3);
@@ -56,7 +57,11 @@ async fn compare_group(
 ) {
     let group = replica.group();
     let state = replica.status();
-    let members: Vec<NodeId> = state.voters.iter().chain(&state.learners).copied().collect();
+    // Read replicas compare themselves with the others, but nobody asks them. Their digests thus outvote no replica,
+    // and their lack of resources blocks no write.
+    let metadata = cluster.metadata.current();
+    let learners = state.learners.iter().filter(|id| is_voting_node(&metadata, **id));
+    let members: Vec<NodeId> = state.voters.iter().chain(learners).copied().collect();
     divergence
         .lock()
         .retain(|(other_group, peer), _| *other_group != group || members.contains(peer));

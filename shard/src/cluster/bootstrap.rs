@@ -2,7 +2,8 @@
 //!
 //! If any peer belongs to a cluster or is forming one, this node joins it. A new cluster is formed only if *all* listed
 //! peers respond and none of them knows a cluster. The node with the smallest ID then creates the metadata group, whose
-//! leader assigns the cluster ID and the initial placement. A crash at any point only delays this process.
+//! leader assigns the cluster ID and the initial placement. A crash at any point only delays this process. A read
+//! replica takes no part in it, and only ever joins.
 //!
 //! The *metadata group* is the Raft group that stores the cluster's nodes, collections and replica placement. Its
 //! leader is the *metadata leader*. A *feature level* is a version number for the behavior of metadata commands. The
@@ -28,12 +29,19 @@ use super::{Cluster, peers};
 
 /// How often a node checks that the cluster knows its address.
 const REGISTRATION_INTERVAL: Duration = Duration::from_secs(30);
+/// How often a read replica does so. The cluster removes a silent one, which learns of that in no other way.
+const READ_REPLICA_REGISTRATION_INTERVAL: Duration = Duration::from_secs(2);
+/// The number of shard groups of a new cluster without `--groups`.
+const DEFAULT_GROUPS: u32 = 3;
+/// The replication factor of a new cluster without `--replication`.
+const DEFAULT_REPLICATION: u32 = 3;
 
-/// Returns once this node belongs to a cluster.
-pub(crate) async fn join_or_form(cluster: &Cluster) {
+/// Returns once this node belongs to a cluster. Before each request to join, it calls `prepare` with the addresses of
+/// the members that have responded.
+pub(crate) async fn join_or_form<F: Future<Output = ()>>(cluster: &Cluster, prepare: impl Fn(Vec<String>) -> F) {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
     while cluster.metadata.current().cluster_id.is_empty() {
-        let join_error = try_join_or_form(cluster).await.err();
+        let join_error = try_join_or_form(cluster, &prepare).await.err();
         let previous_error = std::mem::replace(&mut *cluster.join_error.lock(), join_error.clone());
         if let Some(reason) = &join_error
             && join_error != previous_error
@@ -51,7 +59,10 @@ pub(crate) async fn join_or_form(cluster: &Cluster) {
 }
 
 /// Makes one attempt to join or form a cluster. The error describes what the node is waiting for.
-async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
+async fn try_join_or_form<F: Future<Output = ()>>(
+    cluster: &Cluster,
+    prepare: impl Fn(Vec<String>) -> F,
+) -> Result<(), String> {
     let addresses = &cluster.config.peers;
     let responses = join_all(
         addresses
@@ -63,8 +74,10 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
     // Keyed by node ID, so that a node that is listed twice counts once.
     let mut discovered_nodes = BTreeMap::from([(cluster.node_id, cluster.discover_response().await)]);
     let mut unreachable = Vec::new();
+    let mut voting_peer_count = addresses.len();
     for (address, response) in addresses.iter().zip(responses) {
         match response {
+            Ok(peer) if peer.is_read_replica => voting_peer_count -= 1,
             Ok(peer) => {
                 cluster.addresses.set(peer.node_id, peer.address.clone());
                 discovered_nodes.insert(peer.node_id, peer);
@@ -83,23 +96,43 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         ));
     }
 
-    if cluster
-        .replicas
-        .metadata()
+    let metadata_replica = cluster.replicas.metadata();
+    if metadata_replica
         .is_initialized()
         .await
         .map_err(|error| error.to_string())?
     {
-        return match cluster.replicas.metadata().status().role {
-            Role::Leader => form_cluster(cluster, &discovered_nodes).await,
-            _ => Err("waiting for the metadata group's leader".to_owned()),
-        };
+        match metadata_replica.status().role {
+            Role::Leader if discovered_nodes.len() < voting_peer_count => {
+                return Err("waiting for all peers, to place the shard groups".to_owned());
+            }
+            Role::Leader => return form_cluster(cluster, &discovered_nodes).await,
+            // The cluster may have removed the read replica before it had received the metadata.
+            _ if cluster.is_read_replica() => {}
+            _ => return Err("waiting for the metadata group's leader".to_owned()),
+        }
     }
 
     if let Some(fence) = fence_to_join(&discovered_nodes)?
         && fence.generation != cluster.fence.current().generation
     {
         cluster.fence.raise(fence).await.map_err(|error| error.message)?;
+    }
+
+    let mut members = discovered_nodes.values().filter(|peer| !peer.cluster_id.is_empty());
+    let member_addresses = members.clone().map(|peer| peer.address.clone()).collect();
+    let join = async {
+        prepare(member_addresses).await;
+        request_join(cluster).await
+    };
+    if cluster.is_read_replica() {
+        return match members.clone().next() {
+            None => Err("no reachable node in --peers belongs to a cluster".to_owned()),
+            Some(_) if members.any(|peer| peer.feature_level == feature_level::MIN_FEATURE_LEVEL) => {
+                Err("a read replica can join once all shard nodes have been upgraded".to_owned())
+            }
+            Some(_) => join.await,
+        };
     }
 
     if let Some(peer) = discovered_nodes
@@ -111,7 +144,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         if peer.cluster_id.is_empty() {
             return Err(format!("{} is forming a cluster", peer.address));
         }
-        return request_join(cluster).await;
+        return join.await;
     }
 
     if let Some(first) = unreachable.first() {
@@ -142,10 +175,6 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
 
 /// Proposes the cluster ID and the initial placement. The state machine accepts only the first such command.
 async fn form_cluster(cluster: &Cluster, discovered_nodes: &BTreeMap<NodeId, DiscoverResponse>) -> Result<(), String> {
-    if discovered_nodes.len() < cluster.config.peers.len() {
-        return Err("waiting for all peers, to place the shard groups".to_owned());
-    }
-
     let (nodes, groups) = initial_cluster_map(cluster, discovered_nodes)?;
     let form = FormCluster {
         cluster_id: append_generation(&uuid::Uuid::new_v4().to_string(), cluster.dialer.generation().get()),
@@ -186,7 +215,9 @@ fn initial_cluster_map(
         ..internal::Node::default()
     };
     let nodes: Vec<internal::Node> = discovered_nodes.values().map(to_node).collect();
-    let groups = planner::initial_placement(&nodes, cluster.config.flags.groups, cluster.config.flags.replication)
+    let group_count = cluster.config.flags.groups.unwrap_or(DEFAULT_GROUPS);
+    let replication = cluster.config.flags.replication.unwrap_or(DEFAULT_REPLICATION);
+    let groups = planner::initial_placement(&nodes, group_count, replication)
         .map_err(|error| format!("{error}: change --groups, --replication or --peers"))?;
     Ok((nodes, groups))
 }
@@ -194,8 +225,10 @@ fn initial_cluster_map(
 /// Sends a join request to each peer until one accepts it. Only the metadata leader can accept it.
 async fn request_join(cluster: &Cluster) -> Result<(), String> {
     let metadata = cluster.metadata.current();
+    let is_read_replica = cluster.is_read_replica();
     let request = JoinRequest {
-        node: Some(cluster.local_node_entry()),
+        node: (!is_read_replica).then(|| cluster.local_node_entry()),
+        read_replica: is_read_replica.then(|| cluster.local_node_entry()),
         cluster_id: metadata.cluster_id.clone(),
         encoder_space: Some(cluster.default_vector_space()),
         feature_level: feature_level::MAX_FEATURE_LEVEL,
@@ -210,7 +243,7 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
             Err(status)
                 if matches!(
                     reason_of(&status),
-                    Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch)
+                    Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch | Reason::QuotaExceeded)
                 ) =>
             {
                 return Err(status.message().to_owned());
@@ -243,12 +276,16 @@ async fn join_through(cluster: &Cluster, address: &str, request: &JoinRequest) -
 }
 
 /// Registers this node's address with the cluster: at startup, whenever the cluster map has a different address, and
-/// while the metadata group has no leader. Never returns.
+/// while the metadata group has no leader. A read replica registers again and again. Never returns.
 pub(crate) async fn keep_registered(cluster: &Cluster) {
     let local = cluster.local_node_entry();
     let mut is_registered = false;
     loop {
-        let mut wait = REGISTRATION_INTERVAL;
+        let mut wait = if cluster.is_read_replica() {
+            READ_REPLICA_REGISTRATION_INTERVAL
+        } else {
+            REGISTRATION_INTERVAL
+        };
         let metadata = cluster.metadata.current();
         let is_in_map = metadata
             .nodes

@@ -5,10 +5,12 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod fence;
+mod flag_conflicts;
 mod observe;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod proposals;
+pub(crate) mod read_replica;
 pub(crate) mod reconcile;
 pub(crate) mod recovery;
 pub(crate) mod remote_collection;
@@ -30,7 +32,6 @@ use omma_raft::group::AddressBook;
 use omma_server::rpc::PeerDialer;
 use omma_server::threads::blocking;
 use parking_lot::Mutex;
-use prost::Message;
 use tonic::transport::Channel;
 
 use self::fence::FenceStore;
@@ -121,6 +122,7 @@ impl Cluster {
             forming: self.replicas.metadata().is_initialized().await.unwrap_or(true),
             feature_level: MAX_FEATURE_LEVEL,
             fence: Some(self.fence.current()),
+            is_read_replica: self.is_read_replica(),
         }
     }
 
@@ -152,19 +154,11 @@ impl Cluster {
     /// metadata version in place of the log index.
     pub(crate) async fn digest_history(&self, group: GroupId) -> Option<Vec<DigestAtIndex>> {
         if group == METADATA_GROUP {
-            let metadata = self.metadata.current();
-            return Some(vec![DigestAtIndex {
-                applied_index: metadata.version,
-                digest: metadata_digest(&metadata).into(),
-            }]);
+            let metadata = self.metadata.clone();
+            return Some(vec![blocking(move || metadata.digest()).await]);
         }
 
         let replica = self.replicas.get(group)?;
         Some(blocking(move || replica.state.digest_history()).await)
     }
-}
-
-/// Returns a 16-byte digest of the entire metadata.
-pub(crate) fn metadata_digest(metadata: &internal::Metadata) -> Vec<u8> {
-    blake3::hash(&metadata.encode_to_vec()).as_bytes()[..16].to_vec()
 }

@@ -60,8 +60,8 @@ define_rpcs! {
     MetadataServiceClient::join(JoinRequest) -> JoinResponse, RPC_TIMEOUT * 2;
     MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, RPC_TIMEOUT;
     ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, RPC_TIMEOUT;
+    ShardServiceClient::get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse, RPC_TIMEOUT;
     PlacementServiceClient::observe_node(ObserveNodeRequest) -> ObserveNodeResponse, RPC_TIMEOUT;
-    PlacementServiceClient::get_read_index(GetReadIndexRequest) -> GetReadIndexResponse, RPC_TIMEOUT;
     PlacementServiceClient::change_members(ChangeMembersRequest) -> ChangeMembersResponse, RPC_TIMEOUT * 2;
 }
 

@@ -7,6 +7,8 @@
 //! The *metadata group* is the Raft group that stores the cluster's nodes, collections and replica placement. Its
 //! leader is the *metadata leader*. A *round* is one iteration of the control loop: observe, plan and execute.
 
+mod read_replica_polls;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
@@ -14,12 +16,15 @@ use futures::StreamExt;
 use omma_common::ids::{GroupId, NodeId};
 use omma_metadata::groups::target_group_count;
 use omma_metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
+use omma_metadata::read_replicas;
 use omma_proto_internal::v1::change_members_request::Change;
-use omma_proto_internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
+use omma_proto_internal::v1::{Group, Metadata, ObserveNodeResponse, ObservedReplica};
 use omma_raft::LogIndex;
 use omma_raft::group::MAX_CAUGHT_UP_LAG;
 use tokio::time::Instant;
 
+use self::read_replica_polls::ReadReplicaPolls;
+use super::read_replica::is_voting_node;
 use super::{Cluster, peers};
 
 /// The delay between rounds while there is nothing to do.
@@ -30,6 +35,8 @@ const MOVING_INTERVAL: Duration = Duration::from_millis(300);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// A node that has not responded for this long is considered offline.
 pub(super) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(4);
+/// A read replica that has not responded for this long is removed, unless `--replace-after` is shorter.
+const READ_REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
 /// Leadership is only transferred away from a replica that has been the leader for this long.
 const MIN_LEADER_TENURE: Duration = Duration::from_secs(5);
 /// The minimum time between two leadership transfers.
@@ -60,6 +67,7 @@ struct PlacementController {
     leaders: BTreeMap<GroupId, (NodeId, Instant)>,
     /// The time of the last leadership transfer.
     last_transfer_at: Instant,
+    read_replica_polls: ReadReplicaPolls,
 }
 
 impl PlacementController {
@@ -71,6 +79,7 @@ impl PlacementController {
             last_reports: BTreeMap::new(),
             leaders: BTreeMap::new(),
             last_transfer_at: now,
+            read_replica_polls: ReadReplicaPolls::default(),
         }
     }
 
@@ -78,13 +87,12 @@ impl PlacementController {
     async fn run_round(&mut self, cluster: &Cluster) -> Duration {
         let metadata = cluster.metadata.current();
         self.compensate_for_pause(self.observed_at.elapsed());
-        let reports = cluster
-            .observe_nodes(metadata.nodes.iter().collect(), OFFLINE_TIMEOUT)
-            .await;
-        let now = Instant::now();
-        self.observed_at = now;
-        self.last_reports
-            .extend(reports.iter().map(|(id, report)| (*id, (now, report.clone()))));
+        let (mut reports, read_replica_reports) = tokio::join!(
+            cluster.observe_nodes(metadata.nodes.iter().collect(), OFFLINE_TIMEOUT),
+            self.read_replica_polls
+                .collect(&cluster.dialer, &metadata.read_replicas),
+        );
+        self.record_reports(&metadata, reports.clone().into_iter().chain(read_replica_reports));
 
         // A new leader gives all nodes time to respond before it plans anything.
         if self.started_at.elapsed() < OFFLINE_TIMEOUT && reports.len() < metadata.nodes.len() {
@@ -92,6 +100,12 @@ impl PlacementController {
         }
 
         let nodes = self.build_node_views(&metadata, cluster.config.flags.replace_after);
+        // The report of a read replica may have arrived in an earlier round.
+        for (id, (_, report)) in &self.last_reports {
+            if read_replicas::is_listed(&metadata, *id) && nodes.get(id).is_some_and(|node| node.health == Health::Up) {
+                reports.insert(*id, report.clone());
+            }
+        }
         let groups = self.build_group_views(&reports);
         let may_transfer_leadership = self.last_transfer_at.elapsed() > TRANSFER_INTERVAL;
         let steps = plan(&ClusterView {
@@ -109,7 +123,9 @@ impl PlacementController {
             self.last_transfer_at = Instant::now();
         }
 
-        let is_moving = metadata.groups.iter().any(|group| group.r#move.is_some())
+        let has_new_replica =
+            |group: &Group| group.r#move.is_some() || group.read_replicas.len() < metadata.read_replicas.len();
+        let is_moving = metadata.groups.iter().any(has_new_replica)
             || !metadata.slot_moves.is_empty()
             || target_group_count(&metadata) != metadata.groups.len();
         if run_steps(cluster, &metadata, &groups, steps).await {
@@ -119,6 +135,23 @@ impl PlacementController {
         } else {
             IDLE_INTERVAL
         }
+    }
+
+    /// Stores the reports of one round, and forgets the nodes that have left.
+    fn record_reports(&mut self, metadata: &Metadata, reports: impl Iterator<Item = (NodeId, ObserveNodeResponse)>) {
+        let now = Instant::now();
+        self.observed_at = now;
+        self.last_reports
+            .extend(reports.map(|(id, report)| (id, (now, report))));
+
+        // The silence of a read replica counts from when it has joined.
+        for node in &metadata.read_replicas {
+            self.last_reports
+                .entry(node.node_id)
+                .or_insert_with(|| (now, Default::default()));
+        }
+        self.last_reports
+            .retain(|id, _| is_voting_node(metadata, *id) || read_replicas::is_listed(metadata, *id));
     }
 
     /// Extends the timers of all nodes after a long gap between two rounds. This process may have been suspended or
@@ -133,10 +166,13 @@ impl PlacementController {
     }
 
     /// Builds the planner's view of each node. After `replace_after` seconds without a response, a node counts as lost,
-    /// and its replicas are rebuilt elsewhere. A value of 0 disables this.
+    /// and its replicas are rebuilt elsewhere. A value of 0 disables this, except for read replicas.
     fn build_node_views(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
-        let lost_after = Duration::from_secs(replace_after).max(OFFLINE_TIMEOUT);
-        let view = |id: NodeId| {
+        let lost_after = match replace_after {
+            0 => Duration::MAX,
+            seconds => Duration::from_secs(seconds).max(OFFLINE_TIMEOUT),
+        };
+        let view = |id: NodeId, lost_after: Duration| {
             // A node that has never responded counts as silent since this controller started.
             let (received_at, report) = self
                 .last_reports
@@ -144,7 +180,7 @@ impl PlacementController {
                 .cloned()
                 .unwrap_or((self.started_at, Default::default()));
             let health = match received_at.elapsed() {
-                silence if replace_after > 0 && silence > lost_after => Health::Lost,
+                silence if silence > lost_after => Health::Lost,
                 silence if silence > OFFLINE_TIMEOUT => Health::Offline,
                 _ => Health::Up,
             };
@@ -161,7 +197,13 @@ impl PlacementController {
                 },
             )
         };
-        metadata.nodes.iter().map(|node| view(node.node_id)).collect()
+        let nodes = metadata.nodes.iter().map(|node| view(node.node_id, lost_after));
+        let removed_after = lost_after.min(READ_REPLICA_TIMEOUT);
+        let read_replicas = metadata
+            .read_replicas
+            .iter()
+            .map(|node| view(node.node_id, removed_after));
+        nodes.chain(read_replicas).collect()
     }
 
     /// Builds the planner's view of each group whose leader has responded.
@@ -192,6 +234,12 @@ impl PlacementController {
             };
             let members = replica.voter_ids.iter().chain(&replica.learner_ids);
             let caught_up_members: BTreeSet<NodeId> = members.copied().filter(is_caught_up).collect();
+            let mut eligible_leaders = caught_up_members.clone();
+            eligible_leaders.retain(|id| replica_on(id).is_some_and(|member| member.may_lead));
+            let is_ready = |id: &NodeId| {
+                let applied_index = replica_on(id).map_or(0, |member| member.applied_index);
+                eligible_leaders.contains(id) && applied_index >= replica.membership_log_index
+            };
             let view = GroupView {
                 leader,
                 has_stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
@@ -200,11 +248,8 @@ impl PlacementController {
                 is_joint_consensus: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),
                 learners: replica.learner_ids.iter().copied().collect(),
-                eligible_leaders: caught_up_members
-                    .iter()
-                    .copied()
-                    .filter(|id| replica_on(id).is_some_and(|member| member.may_lead))
-                    .collect(),
+                ready_learners: replica.learner_ids.iter().copied().filter(is_ready).collect(),
+                eligible_leaders,
                 caught_up_members,
                 image_count: replica.image_count,
             };

@@ -46,6 +46,10 @@ impl Cluster {
         ) {
             feature_level::require_upgraded(&self.metadata.current())?;
         }
+        // Older nodes do not know these commands.
+        if let Some(Command::SetReplication(_) | Command::PutReadReplica(_)) = command.command {
+            feature_level::require_upgraded(&self.metadata.current())?;
+        }
 
         let proposal = self
             .replicas

@@ -11,7 +11,6 @@ use futures::{StreamExt, stream};
 use omma_common::cpu::core_count;
 use omma_common::ids::{GroupId, NodeId};
 use omma_engine::StateError;
-use omma_metadata::is_placed_on;
 use omma_proto_internal::v1::{Group, Metadata, ObservedReplica};
 use omma_raft::group::Role;
 
@@ -38,24 +37,16 @@ pub(crate) async fn run(cluster: &Cluster) {
     // When this node first saw that each group is assigned to it. `FALLBACK_INIT_DELAY` counts from that time.
     let mut first_seen_times: HashMap<GroupId, Instant> = HashMap::new();
     let mut previous_metadata = Arc::<Metadata>::default();
+    let mut logged_conflicts = Vec::new();
     loop {
         let metadata = changes.borrow_and_update().clone();
-        // An unchanged entry must not overwrite a new address that its node has been unable to register.
-        for peer in metadata
-            .nodes
-            .iter()
-            .filter(|peer| !previous_metadata.nodes.contains(peer))
-        {
-            cluster.addresses.set(peer.node_id, peer.address.clone());
-        }
+        update_addresses(cluster, &previous_metadata, &metadata);
+        log_flag_conflicts(cluster, &mut logged_conflicts);
         previous_metadata = metadata.clone();
         cluster.config.images.recall_targets.update_from_metadata(&metadata);
         discard_damaged_replicas(cluster, &metadata).await;
 
-        let assigned_groups = metadata
-            .groups
-            .iter()
-            .filter(|group| is_placed_on(group, cluster.node_id));
+        let assigned_groups = metadata.groups.iter().filter(|group| cluster.should_hold(group));
         let starts = assigned_groups.map(|group| {
             let first_seen_at = *first_seen_times.entry(group.group_id).or_insert_with(Instant::now);
             ensure_running(cluster, &metadata, group, first_seen_at)
@@ -70,6 +61,31 @@ pub(crate) async fn run(cluster: &Cluster) {
         remove_unassigned_replicas(cluster, &metadata).await;
         let _ = tokio::time::timeout(RETRY_INTERVAL, changes.changed()).await;
     }
+}
+
+/// Updates the address book with the entries that have changed from `previous` to `current`.
+fn update_addresses(cluster: &Cluster, previous: &Metadata, current: &Metadata) {
+    for gone in previous
+        .read_replicas
+        .iter()
+        .filter(|peer| !current.read_replicas.contains(peer))
+    {
+        cluster.addresses.remove(gone.node_id);
+    }
+    // An unchanged entry must not overwrite a new address that its node has been unable to register.
+    let changed_nodes = current.nodes.iter().filter(|peer| !previous.nodes.contains(peer));
+    for peer in changed_nodes.chain(&current.read_replicas) {
+        cluster.addresses.set(peer.node_id, peer.address.clone());
+    }
+}
+
+/// Logs each flag that has begun to disagree with the cluster. `logged` holds the conflicts of the previous call.
+fn log_flag_conflicts(cluster: &Cluster, logged: &mut Vec<String>) {
+    let conflicts = cluster.flag_conflicts();
+    for conflict in conflicts.iter().filter(|conflict| !logged.contains(conflict)) {
+        tracing::warn!(conflict, "a flag of this node disagrees with the cluster");
+    }
+    *logged = conflicts;
 }
 
 /// Ensures that this node's replica of `group` is running. Errors are only logged. If the replica's data is corrupt, it
@@ -166,7 +182,7 @@ async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
             // A group that was retired by resharding needs no replicas, regardless of its last membership.
             None if metadata.retired_group_ids.contains(&group_id) => replicas.stop(group_id).await,
             None => continue,
-            Some(group) if is_placed_on(group, cluster.node_id) => continue,
+            Some(group) if cluster.should_hold(group) => continue,
             // An earlier call began this removal, so finish it without asking the leader again.
             Some(_) if replicas.storage.inventory.is_being_removed(group_id) => {}
             Some(group) => {

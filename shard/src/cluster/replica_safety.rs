@@ -40,12 +40,24 @@ pub(crate) async fn check_safe_to_discard(
     addresses: &[String],
     local_id: Option<NodeId>,
 ) -> Result<(), String> {
+    let metadata = fetch_current_metadata(dialer, addresses, local_id).await?;
+    let led_groups = groups_led_elsewhere(dialer, &metadata.nodes, local_id).await;
+    check_leaders(&metadata, local_id, &led_groups)
+}
+
+/// Reads the metadata, without its entries, from its leader. `addresses` lists other nodes.
+pub(crate) async fn fetch_current_metadata(
+    dialer: &PeerDialer,
+    addresses: &[String],
+    local_id: Option<NodeId>,
+) -> Result<Metadata, String> {
     let fetch_metadata = async |address, linearizable| {
         let response = peers::get_metadata(
             dialer,
             address,
             GetMetadataRequest {
                 linearizable,
+                without_entries: true,
                 ..Default::default()
             },
         );
@@ -77,13 +89,7 @@ pub(crate) async fn check_safe_to_discard(
     let mut last_error = "it has no peers (--peers)".to_owned();
     for address in &known_addresses {
         match fetch_metadata(address, linearizable).await {
-            Ok(metadata) => {
-                return check_leaders(
-                    &metadata,
-                    local_id,
-                    &groups_led_elsewhere(dialer, &metadata.nodes, local_id).await,
-                );
-            }
+            Ok(metadata) => return Ok(metadata),
             Err(status) => last_error = format!("{address}: {}", status.message()),
         }
     }
@@ -91,7 +97,8 @@ pub(crate) async fn check_safe_to_discard(
 }
 
 /// Checks that the metadata group, and every group that may be assigned to this node, has a leader on another node.
-fn check_leaders(
+/// Without `local_id`, that is every group.
+pub(super) fn check_leaders(
     metadata: &Metadata,
     local_id: Option<NodeId>,
     groups_led_elsewhere: &BTreeSet<GroupId>,

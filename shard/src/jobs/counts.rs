@@ -94,7 +94,8 @@ mod tests {
                 job(3, JobState::Done),
                 job(4, JobState::Cancelled),
                 job(5, JobState::Paused),
-            ],
+            ]
+            .into(),
             last_job_id: 5,
             ..Metadata::default()
         };

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use omma_cluster::duplicates::hidden::mentions_hidden;
+use omma_cluster::metadata_records;
 use omma_cluster::schema::{stored, values};
 use omma_cluster::slot::slot_of;
 use omma_cluster::uid::{CollectionUid, HasUid};
@@ -350,10 +351,17 @@ async fn fetch_latest_metadata(node: &Node, deadline: Deadline) -> Result<Arc<Me
     let request = GetMetadataRequest {
         linearizable: true,
         known_version: local.version,
+        known_cluster_id: local.cluster_id.clone(),
+        accepts_changes: true,
         ..GetMetadataRequest::default()
     };
     let response = peers::get_metadata(&node.cluster.dialer, &address, request).await;
-    // The leader only sends its metadata if it is newer.
-    let newer = response.map_err(|_| unavailable_error())?.metadata;
+    let response = response.map_err(|_| unavailable_error())?;
+    // The leader only sends its metadata or its changes if they are newer.
+    let newer = match response.changes {
+        Some(changes) => metadata_records::with_changes(&local, &changes)
+            .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode the metadata: {error}")))?,
+        None => response.metadata,
+    };
     Ok(newer.map_or(local, Arc::new))
 }

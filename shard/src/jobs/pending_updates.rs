@@ -87,7 +87,8 @@ mod tests {
                 removal(2, JobState::Paused, "tag", "earlier"),
                 removal(3, JobState::Queued, "until", "extended"),
                 removal(4, JobState::Queued, "tag", "later"),
-            ],
+            ]
+            .into(),
             ..Metadata::default()
         };
         let is_selected = |attribute, id: &str, last_job_id| {

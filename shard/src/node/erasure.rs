@@ -4,6 +4,7 @@
 //! and SSTables, and the index checkpoints. An *erasure* replaces all of these files. This module decides when, and
 //! [`steps`] does the work.
 
+mod joining;
 mod schedule;
 mod steps;
 
@@ -21,6 +22,7 @@ use tokio::time::Instant;
 
 use self::schedule::{Reason, Schedule};
 use self::steps::Erasure;
+use super::rejoin;
 use crate::cluster::Cluster;
 use crate::replicas::propose::now_micros;
 
@@ -80,10 +82,31 @@ impl Eraser {
         );
     }
 
+    /// If this node is still empty, it adopts the erasures that the cluster at `addresses` has completed. After any
+    /// failure, the node only repeats them.
+    pub(super) async fn prepare_to_join(&self, cluster: &Cluster, addresses: Vec<String>) {
+        let Some(erasure_id) = joining::fetch_adoptable_id(cluster, &addresses).await else {
+            return;
+        };
+        let data_dir = cluster.config.flags.data_dir.clone();
+        let quarantine_folders = blocking(move || rejoin::list_quarantine_folders(&data_dir)).await;
+        let has_raft_state = cluster.replicas.metadata().is_initialized().await.unwrap_or(true);
+        let is_empty = !has_raft_state && quarantine_folders.is_ok_and(|folders| folders.is_empty());
+
+        let adopted = CompletedErasure {
+            erasure_id,
+            ..*self.completed.lock()
+        };
+        if is_empty && let Err(error) = self.record(adopted).await {
+            tracing::warn!(%error, "cannot record the erasures that the cluster has completed");
+        }
+    }
+
     /// Starts an erasure whenever one is due. Never returns.
     pub(super) async fn run(&self, cluster: &Cluster) {
         let interval = Duration::from_secs(cluster.config.flags.erasure_interval);
         let mut schedule = Schedule::new(interval, cluster.node_id, Instant::now());
+
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let metadata = cluster.metadata.current();
@@ -120,13 +143,18 @@ impl Eraser {
             start_micros,
         };
 
-        // If a crash loses this write, the node only repeats the erasure.
-        let table = self.table.clone();
-        blocking(move || table.insert(COMPLETED_KEY, message_with_checksum(&completed))).await?;
-        *self.completed.lock() = completed;
+        self.record(completed).await?;
         *self.due_since.lock() = None;
         self.activity.lock().clear();
         tracing::info!(?reason, took = ?started.elapsed(), "erased deleted data from the disk");
+        Ok(())
+    }
+
+    /// Stores the record of the last erasure. If a crash loses this write, the node only repeats the erasure.
+    async fn record(&self, completed: CompletedErasure) -> Result<(), steps::Failure> {
+        let table = self.table.clone();
+        blocking(move || table.insert(COMPLETED_KEY, message_with_checksum(&completed))).await?;
+        *self.completed.lock() = completed;
         Ok(())
     }
 }

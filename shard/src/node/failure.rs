@@ -27,7 +27,7 @@ impl Node {
             .groups
             .iter()
             .find(|entry| entry.group_id == group)
-            .is_some_and(|entry| entry.replicas.len() < 2)
+            .is_some_and(|entry| entry.replicas == [self.cluster.node_id])
     }
 
     /// Records damage that a read has found, so that the replica is rebuilt from another replica. Returns whether the

@@ -2,6 +2,7 @@
 
 use omma_metadata::jobs::is_runnable;
 use omma_proto::v1::JobState;
+use omma_proto_internal::SharedList;
 use omma_proto_internal::v1::job_entry::Work;
 use omma_proto_internal::v1::{JobEntry, JobProgress};
 use omma_server::metrics::Scrape;
@@ -26,7 +27,7 @@ fn kind_label(work: &Work) -> &'static str {
     }
 }
 
-pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
+pub(super) fn scrape(out: &mut Scrape, jobs: &SharedList<JobEntry>) {
     for kind in KINDS {
         let jobs = jobs
             .iter()

@@ -152,6 +152,12 @@ impl Node {
         blocking_with_permit(permit, work).await
     }
 
+    /// Returns once this node belongs to a cluster.
+    pub(crate) async fn join_or_form(&self) {
+        let prepare = |addresses| self.eraser.prepare_to_join(&self.cluster, addresses);
+        cluster::bootstrap::join_or_form(&self.cluster, prepare).await;
+    }
+
     /// Runs all background tasks except the jobs on collections, and expiry, which waits for them. Never returns.
     pub(crate) async fn run_background_tasks(&self) {
         let metadata = &self.cluster.metadata;
@@ -166,7 +172,12 @@ impl Node {
         };
 
         tokio::join!(
-            worker.run(),
+            async {
+                // A read replica embeds no images for other nodes, because their writes would then wait for it.
+                if !self.cluster.is_read_replica() {
+                    worker.run().await;
+                }
+            },
             cluster::bootstrap::keep_registered(&self.cluster),
             cluster::reconcile::run(&self.cluster),
             cluster::placement::run(&self.cluster),
@@ -192,5 +203,12 @@ impl Node {
         // is stopped after Raft, so that it does not delay Raft's shutdown.
         self.recall_sampler.stop().await;
         self.replicas.close().await;
+    }
+
+    /// Deletes the data of a closed read replica, which no erasure reaches once it has left the cluster.
+    pub(crate) async fn discard_data(&self) -> Result<(), NodeError> {
+        let data_dir = self.config.flags.data_dir.clone();
+        let node_id = self.cluster.node_id;
+        blocking(move || rejoin::discard_data(&data_dir, node_id)).await
     }
 }

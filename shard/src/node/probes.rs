@@ -7,6 +7,7 @@ use std::path::Path;
 
 use omma_common::ids::NodeId;
 use omma_engine::images::ImageState;
+use omma_metadata::read_replicas;
 use omma_proto_internal::v1::Metadata;
 use omma_raft::disk_space::DiskSpace;
 use omma_raft::group::Replica;
@@ -14,6 +15,7 @@ use omma_server::admin::HealthSource;
 use omma_server::metrics::Scrape;
 
 use super::{Node, collection_metrics, job_metrics, tenant_metrics};
+use crate::cluster::read_replica::is_voting_node;
 use crate::replicas::LocalReplica;
 
 impl HealthSource for Node {
@@ -42,7 +44,9 @@ impl HealthSource for Node {
 
     fn not_ready_reason(&self) -> Option<String> {
         let metadata = self.cluster.metadata.current();
-        if !metadata.nodes.iter().any(|node| node.node_id == self.cluster.node_id) {
+        let node_id = self.cluster.node_id;
+        let is_read_replica = read_replicas::is_listed(&metadata, node_id);
+        if !is_read_replica && !is_voting_node(&metadata, node_id) {
             let details = self
                 .cluster
                 .join_error
@@ -64,8 +68,13 @@ impl HealthSource for Node {
         if let Some(error) = replicas.iter().find_map(Replica::failure) {
             return Some(error.to_string());
         }
-        if let Some(progress) = replacement_progress(&metadata, self.cluster.node_id) {
+        if let Some(progress) = replacement_progress(&metadata, node_id) {
             return Some(progress);
+        }
+        // A group without slots has no images yet, or none any more.
+        let mut groups = metadata.groups.iter().filter(|group| !group.slots.is_empty());
+        if is_read_replica && let Some(group) = groups.find(|group| !group.read_replicas.contains(&node_id)) {
+            return Some(format!("this read replica does not serve group {} yet", group.group_id));
         }
 
         let (group, lag) = replicas
@@ -77,7 +86,7 @@ impl HealthSource for Node {
     fn scrape(&self, out: &mut Scrape) {
         let replicas = self.replicas.raft_replicas();
         for replica in &replicas {
-            scrape_raft(out, replica, self.cluster.node_id);
+            scrape_raft(out, replica, self.cluster.node_id, &self.cluster.metadata.current());
             scrape_voter_zones(out, replica, &self.cluster.metadata.current());
         }
         for LocalReplica { raft, state, .. } in self.replicas.shard_replicas() {
@@ -148,13 +157,7 @@ impl HealthSource for Node {
         scrape_disk(out, &self.config.disk_space);
         self.config.images.memory.scrape(out);
 
-        let is_member = self
-            .cluster
-            .metadata
-            .current()
-            .nodes
-            .iter()
-            .any(|node| node.node_id == self.cluster.node_id);
+        let is_member = is_voting_node(&self.cluster.metadata.current(), self.cluster.node_id);
         let id = self.cluster.node_id.to_string();
         let zone = &*self.config.flags.zone;
         let labels = [
@@ -218,7 +221,7 @@ fn scrape_disk(out: &mut Scrape, disk_space: &DiskSpace) {
     out.gauge("omma_disk_reserved_bytes", help, &[], disk_space.reserve_bytes as f64);
 }
 
-fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
+fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId, metadata: &Metadata) {
     let state = replica.status();
     let group = &*state.group.to_string();
     let mut gauge = |name, help, value: u64| out.gauge(name, help, &[("group", group)], value as f64);
@@ -247,7 +250,9 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
         state.applied_index.0,
     );
 
-    for (peer, match_index) in replica.follower_match_indexes() {
+    // A lagging read replica is no reason for an alert.
+    let followers = replica.follower_match_indexes().into_iter();
+    for (peer, match_index) in followers.filter(|(peer, _)| is_voting_node(metadata, *peer)) {
         let labels = [("group", group), ("peer", &*peer.to_string())];
         let help = "Log entries that a follower does not have yet, as far as its leader knows.";
         out.gauge(

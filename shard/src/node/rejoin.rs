@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use omma_common::ids::NodeId;
 use omma_server::rpc::PeerDialer;
 use omma_server::threads::blocking;
 use serde_json::json;
@@ -85,7 +86,7 @@ pub(super) async fn reset_node(
 
     let data_dir = config.flags.data_dir.clone();
     let (identity, quarantine_dir) = blocking(move || -> Result<_, NodeError> {
-        let quarantine_dir = quarantine(&data_dir, &identity)?;
+        let quarantine_dir = quarantine(&data_dir, old_id)?;
         Ok((identity.renew(&data_dir)?, quarantine_dir))
     })
     .await?;
@@ -98,9 +99,22 @@ pub(super) async fn reset_node(
     Ok(identity)
 }
 
+/// Deletes the node's data and its ID. If this is interrupted, the next start continues as after damage.
+pub(super) fn discard_data(data_dir: &Path, node_id: NodeId) -> Result<(), NodeError> {
+    write_damage_marker(data_dir, "this read replica was stopped while it deleted its data")?;
+    let quarantine_dir = quarantine(data_dir, Some(node_id))?;
+
+    // These include files that are derived from images, such as the layouts of maps.
+    let model_files = data_dir.join("models/files");
+    if model_files.exists() {
+        std::fs::rename(&model_files, quarantine_dir.join("files")).map_err(io_error(&model_files))?;
+    }
+    remove_quarantine_folders(data_dir, None)
+}
+
 /// Moves the data to a new quarantine folder, and returns its path. Removes earlier quarantine folders.
-fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeError> {
-    let suffix = identity.stored_id.intact().unwrap_or_else(rand::random);
+fn quarantine(data_dir: &Path, node_id: Option<NodeId>) -> Result<PathBuf, NodeError> {
+    let suffix = node_id.unwrap_or_else(rand::random);
     let quarantine_dir = data_dir.join(format!("{QUARANTINE_PREFIX}{suffix:x}"));
     remove_quarantine_folders(data_dir, Some(&quarantine_dir))?;
 
@@ -117,12 +131,16 @@ fn quarantine(data_dir: &Path, identity: &NodeIdentity) -> Result<PathBuf, NodeE
     Ok(quarantine_dir)
 }
 
+pub(super) fn list_quarantine_folders(data_dir: &Path) -> Result<Vec<PathBuf>, NodeError> {
+    let entries = std::fs::read_dir(data_dir).map_err(io_error(data_dir))?.flatten();
+    let matches = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(QUARANTINE_PREFIX));
+    Ok(matches.map(|entry| entry.path()).filter(|path| path.is_dir()).collect())
+}
+
 /// Removes all quarantine folders but `kept`.
 pub(super) fn remove_quarantine_folders(data_dir: &Path, kept: Option<&Path>) -> Result<(), NodeError> {
-    for entry in std::fs::read_dir(data_dir).map_err(io_error(data_dir))?.flatten() {
-        let path = entry.path();
-        let is_quarantine = path.is_dir() && entry.file_name().to_string_lossy().starts_with(QUARANTINE_PREFIX);
-        if is_quarantine && Some(&*path) != kept {
+    for path in list_quarantine_folders(data_dir)? {
+        if Some(&*path) != kept {
             std::fs::remove_dir_all(&path).map_err(io_error(&path))?;
         }
     }
@@ -143,7 +161,7 @@ mod tests {
             write_damage_marker(dir.path(), "a flipped byte").unwrap();
             assert_eq!(read_damage_marker(dir.path()).as_deref(), Some("a flipped byte"));
 
-            let quarantine_dir = quarantine(dir.path(), &identity).unwrap();
+            let quarantine_dir = quarantine(dir.path(), old_id).unwrap();
             identity = identity.renew(dir.path()).unwrap();
             assert_ne!(identity.stored_id.intact(), old_id);
             assert!(read_damage_marker(dir.path()).is_none() && !dir.path().join("raft/log").exists());

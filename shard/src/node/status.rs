@@ -11,7 +11,6 @@ use omma_proto_internal::v1::{GetNodeStatusResponse, LeaderHint, ReplicaCollecti
 use omma_raft::group::{RaftStatus, Replica};
 
 use super::Node;
-use crate::cluster::metadata_digest;
 
 /// The node ID that is reported for a group whose leader is unknown.
 const UNKNOWN_LEADER: u64 = 0;
@@ -28,11 +27,12 @@ impl Node {
             encoder: Some(self.cluster.encoder_status()),
             zone: self.config.flags.zone.clone(),
             models: self.models.status(&self.cluster.metadata.current()),
+            flag_conflicts: self.cluster.flag_conflicts(),
             ..NodeStatus::default()
         };
 
         let metadata_stats = StateStats {
-            digest: metadata_digest(&self.cluster.metadata.current()),
+            digest: self.cluster.metadata.digest().digest.to_vec(),
             ..StateStats::default()
         };
         let mut replicas = vec![self.replica_state(&self.replicas.metadata(), metadata_stats)];

@@ -211,8 +211,9 @@ impl Replicas {
         let shard_replicas = std::mem::take(&mut *self.shard_replicas.write());
         let store = self.storage.store.clone();
         let flush = blocking(move || {
-            // Dropping the states joins their maintenance threads.
-            drop(shard_replicas);
+            // Flush first as well, because the process may be killed while it writes its final checkpoints.
+            store.flush()?;
+            ImageState::close_all(shard_replicas.into_values().map(|replica| replica.state).collect());
             store.flush()
         });
         if let Err(error) = flush.await {

@@ -6,7 +6,8 @@ mod precomputed;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use omma_cluster::embeddings::Embeddings;
-use omma_cluster::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_cluster::schema::file_edits::are_from_different_files;
 use omma_cluster::schema::file_value::StoredFileAttributes;
 use omma_cluster::schema::image::is_in_rename_token;
 use omma_cluster::schema::values::{self, Values};
@@ -15,6 +16,7 @@ use omma_cluster::uid::HasUid;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
+use omma_common::limits::MAX_ID_BYTES;
 use omma_common::retry::Backoff;
 use omma_common::vector::normalize;
 use omma_encoder::{EncodedImage, Flow, LoadedModel};
@@ -22,7 +24,7 @@ use omma_engine::StateError;
 use omma_engine::images::ImageState;
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{Embedding, NewImage};
-use omma_proto_internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
+use omma_proto_internal::v1::{FormerName, GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
 use prost::Message;
 
 use super::deriver::{Deriver, ImageContext, Input};
@@ -68,6 +70,7 @@ impl<'a> RecordBuilder<'a> {
         context.collection_uid = Some(self.header.uid());
         let mut content_digest = Bytes::new();
         let mut replaces_embedding = false;
+        let mut former_name = None;
         let is_stale = self.is_stale_file(&image).await?;
         // Fields that are computed from other fields are needed even if the client sent no image file.
         let mut tasks = self.select_tasks(|_, deriver| deriver.input() == Input::Field)?;
@@ -83,7 +86,7 @@ impl<'a> RecordBuilder<'a> {
             content_digest = self
                 .reuse_stored_values(&image.id, image.reencode, &mut context)
                 .await?;
-            self.apply_rename_token(&image.id, &image.rename_token, &content_digest, &mut context);
+            former_name = self.apply_rename_token(&image.id, &image.rename_token, &content_digest, &mut context);
             if is_stale {
                 // Nothing is computed, but the record keeps what the client sent, by which a retry is recognized.
                 tasks.clear();
@@ -125,6 +128,7 @@ impl<'a> RecordBuilder<'a> {
             expected_etag,
             external_version: image.external_version,
             is_stale,
+            former_name,
             ..Default::default()
         })
     }
@@ -240,23 +244,27 @@ impl<'a> RecordBuilder<'a> {
     }
 
     /// Adds the values from a rename token, unless the upsert overrides them. A client that renames an image passes
-    /// this token to carry over the values of the old ID. The coordinator has validated the token.
+    /// this token to carry over the values of the old ID. The coordinator has validated the token. Returns the old name.
     fn apply_rename_token(
         &self,
         new_id: &str,
         encoded_token: &[u8],
         content_digest: &[u8],
         context: &mut ImageContext<'_>,
-    ) {
-        let token = RenameToken::decode(encoded_token)
+    ) -> Option<FormerName> {
+        let mut token = RenameToken::decode(encoded_token)
             .ok()
-            .filter(|token| token.content_digest == content_digest);
-        let Some(mut token) = token else { return };
+            .filter(|token| token.content_digest == content_digest)?;
         if self.header.namespaced {
             super::duplicates::changes::drop_foreign_state(new_id, &mut token.values);
         }
 
-        let file_attributes = values::decode_attributes(&token.values, FILE_ATTRIBUTES).attributes;
+        let mut file_attributes = values::decode_attributes(&token.values, FILE_ATTRIBUTES).attributes;
+        // A frame or page can be unchanged in a file that was both renamed and edited.
+        if are_from_different_files(&file_attributes, &context.sent_file_attributes) {
+            token.values.remove(&DUPLICATES);
+        }
+        file_attributes.remove(file_attributes::FILE_DIGEST);
         context.inherited_file_attributes.extend(file_attributes);
 
         for (id, value) in token.values {
@@ -264,6 +272,8 @@ impl<'a> RecordBuilder<'a> {
                 context.values.entry(id).or_insert(value);
             }
         }
+        // A longer name is not from a token that Omma has issued.
+        token.former_name.filter(|name| name.encoded_len() <= 4 * MAX_ID_BYTES)
     }
 
     /// Returns the fields that must be computed from the image file. Decodes and embeds the file if any of them

@@ -7,6 +7,7 @@
 //! group, so that other writes cannot cause conflicts forever.
 
 mod feeds;
+mod files;
 mod frames;
 pub(crate) mod subscriptions;
 
@@ -394,10 +395,10 @@ impl EvaluationInputs {
                 continue;
             }
 
-            let image_before_write = stored_image
+            let live_image = stored_image
                 .as_ref()
-                .filter(|stored_image| !expiry.is_expired(&stored_image.values))
-                .map(Document::as_image_before_write);
+                .filter(|stored_image| !expiry.is_expired(&stored_image.values));
+            let image_before_write = live_image.map(Document::as_image_before_write);
             let new_image = match &record.update {
                 Some(update) => image_before_write
                     .and_then(|image| apply_update(image, update, upsert.limits.unwrap_or_default()).ok()),
@@ -406,13 +407,8 @@ impl EvaluationInputs {
             record.matches = new_image
                 .filter(|new_image| !expiry.is_expired(new_image))
                 .map(|new_image| {
-                    self.subscriptions.matches(
-                        SubscriptionKind::Alert,
-                        (&self.header).into(),
-                        &schema,
-                        &record.id,
-                        &new_image,
-                    )
+                    let fields = Schema::from(&self.header);
+                    files::find_alerts(&self.subscriptions, fields, &schema, record, live_image, &new_image)
                 })
                 .unwrap_or_default();
 

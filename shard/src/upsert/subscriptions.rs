@@ -23,6 +23,7 @@ use omma_index::attributes::matches;
 use omma_metadata::MetadataStateMachine;
 use omma_metadata::subscriptions::{collection_subscriptions, is_feed, last_subscription_id};
 use omma_proto::v1::{Filter, Subscription};
+use omma_proto_internal::Shared;
 use omma_proto_internal::v1::{
     Bonus, FrameRange, Fusion, KeywordQuery, Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch,
 };
@@ -60,6 +61,8 @@ struct Query {
     embedding: Vec<f32>,
     filter: Option<Filter>,
     keywords: KeywordQuery,
+    /// The phrases that the text negates.
+    excluded_keywords: KeywordQuery,
     /// Combines the scores as a search does. Its only signal has the whole image and the regions as inputs 0 and 1.
     fusion: Fusion,
 }
@@ -79,6 +82,7 @@ impl Query {
             embedding: from_bytes(&entry.embedding).unwrap_or_default(),
             filter: filter::decode(&entry.filter),
             keywords: KeywordQuery::decode(&entry.keywords[..]).unwrap_or_default(),
+            excluded_keywords: KeywordQuery::decode(&entry.excluded_keywords[..]).unwrap_or_default(),
             fusion: Fusion {
                 signals: vec![signal],
                 bonus: Some(bonus),
@@ -95,7 +99,11 @@ impl Query {
             .then(|| Scorer::new(&self.keywords).score_image(id, attributes))
             .flatten();
         let score = keyword_match.map_or(visual, |keyword_match| with_bonus(keyword_match.score));
-        is_match(subscription, score).then_some(score)
+        let is_excluded = || {
+            !self.excluded_keywords.terms.is_empty()
+                && Scorer::new(&self.excluded_keywords).matches_any_term(id, attributes)
+        };
+        (is_match(subscription, score) && !is_excluded()).then_some(score)
     }
 }
 
@@ -104,9 +112,10 @@ impl Query {
 pub(crate) struct Subscriptions {
     /// The highest subscription ID that the collection has ever had.
     pub(crate) last_id: u64,
-    entries: Vec<SubscriptionEntry>,
+    /// Ordered by ID.
+    entries: Vec<Shared<SubscriptionEntry>>,
     /// The query of each subscription, decoded on first use.
-    queries: OnceLock<Vec<Query>>,
+    queries: Vec<Arc<OnceLock<Query>>>,
     write_locks: Mutex<HashMap<GroupId, Arc<RwLock<()>>>>,
 }
 
@@ -117,6 +126,20 @@ pub(crate) struct SubscriptionCache {
 }
 
 impl Subscriptions {
+    /// Returns a later version of these subscriptions, which keeps the queries that are already decoded.
+    fn updated(&self, last_id: u64, entries: &[Shared<SubscriptionEntry>]) -> Self {
+        let query = |entry: &Shared<SubscriptionEntry>| {
+            let position = self.entries.binary_search_by_key(&entry.id, |known| known.id);
+            position.map_or_else(|_| Arc::default(), |position| Arc::clone(&self.queries[position]))
+        };
+        Self {
+            last_id,
+            entries: entries.to_vec(),
+            queries: entries.iter().map(query).collect(),
+            write_locks: Mutex::default(),
+        }
+    }
+
     pub(super) fn has_any(&self, kind: SubscriptionKind) -> bool {
         self.entries.iter().any(|entry| SubscriptionKind::of(entry) == kind)
     }
@@ -138,14 +161,34 @@ impl Subscriptions {
         id: &str,
         values: &Values,
     ) -> Vec<SubscriptionMatch> {
+        let attributes = values::filterable_attributes(stored_schema, values);
+        self.matches_with_attributes(kind, schema, id, values, &attributes)
+    }
+
+    /// Whether the subscription `id` reports each file once. See [`super::files`].
+    pub(super) fn is_once_per_file(&self, id: u64) -> bool {
+        let entry = self.entries.iter().find(|entry| entry.id == id);
+        entry
+            .and_then(|entry| entry.subscription.as_ref())
+            .is_some_and(|subscription| subscription.once_per_file)
+    }
+
+    /// Like [`Self::matches`], but takes only the embeddings from `values`.
+    pub(super) fn matches_with_attributes(
+        &self,
+        kind: SubscriptionKind,
+        schema: Schema,
+        id: &str,
+        values: &Values,
+        attributes: &Attributes,
+    ) -> Vec<SubscriptionMatch> {
         let decode_field = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
         let embeddings: BTreeMap<_, _> = schema
             .user_fields()
             .filter(|field| field.has_embeddings())
             .filter_map(decode_field)
             .collect();
-        let attributes = values::filterable_attributes(stored_schema, values);
-        let frame = frame_range(&attributes);
+        let frame = frame_range(attributes);
 
         let match_subscription = |(entry, query): (&SubscriptionEntry, &Query)| {
             let filter = &query.filter;
@@ -153,16 +196,17 @@ impl Subscriptions {
             let frame = frame
                 .filter(|_| subscription.appearance_gap.is_some())
                 .map(|frame| FrameRange {
-                    object_count: filter.as_ref().map_or(0, |filter| count_objects(filter, &attributes)),
+                    object_count: filter.as_ref().map_or(0, |filter| count_objects(filter, attributes)),
                     ..frame
                 });
-            let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
+            let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, attributes));
             if query.embedding.is_empty() {
                 return passes_filter().then_some(SubscriptionMatch {
                     subscription_id: entry.id,
                     score: 1.0,
                     r#box: None,
                     frame,
+                    content: None,
                 });
             }
 
@@ -175,22 +219,21 @@ impl Subscriptions {
             ];
             let scores = fields.map(|field| best_embedding_score(&query.embedding, embeddings.get(&field?.id)?));
             let best = fusion::evaluate_signal(query.fusion.signals.first()?, &scores)?;
-            let score = query.score(subscription, best.value, id, &attributes)?;
+            let score = query.score(subscription, best.value, id, attributes)?;
             passes_filter().then_some(SubscriptionMatch {
                 subscription_id: entry.id,
                 score,
                 r#box: best.region,
                 frame,
+                content: None,
             })
         };
 
-        let queries = self
-            .queries
-            .get_or_init(|| self.entries.iter().map(Query::decode).collect());
         self.entries
             .iter()
-            .zip(queries)
+            .zip(&self.queries)
             .filter(|(entry, _)| SubscriptionKind::of(entry) == kind)
+            .map(|(entry, query)| (&**entry, query.get_or_init(|| Query::decode(entry))))
             .filter_map(match_subscription)
             .collect()
     }
@@ -235,11 +278,7 @@ impl SubscriptionCache {
         let subscriptions = cache.entry(uid).or_default();
         // The last ID and the count reveal any change, because subscriptions are immutable and IDs are not reused.
         if (subscriptions.last_id, subscriptions.entries.len()) != (last_id, entries.len()) {
-            *subscriptions = Arc::new(Subscriptions {
-                last_id,
-                entries: entries.to_vec(),
-                ..Subscriptions::default()
-            });
+            *subscriptions = Arc::new(subscriptions.updated(last_id, entries));
         }
         Ok(subscriptions.clone())
     }

@@ -119,7 +119,7 @@ pub(crate) struct CreateArgs {
     #[arg(long)]
     without_thumbnails: bool,
     /// Store GPS locations, for filters such as "place within 5 km of (48.14, 11.58)".
-    #[arg(long, alias = "keep-places")]
+    #[arg(long)]
     keep_gps: bool,
     /// The first segment of each ID names the image's owner, as in seller1/shoe.jpg. Images of different owners are
     /// never duplicates of each other.

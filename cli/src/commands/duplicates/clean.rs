@@ -23,7 +23,7 @@ use omma_client::proto::{
 use omma_cluster::duplicates::FileAttributesView;
 use omma_sync::Observer;
 use omma_terminal::Context;
-use omma_terminal::duplicates::{FramesAndPages, explain_verdict, for_each_group};
+use omma_terminal::duplicates::{explain_verdict, for_each_group};
 use omma_terminal::exit::CliError;
 use omma_terminal::job_progress::follow_job;
 use omma_terminal::output::print_note;
@@ -160,7 +160,7 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<V
                 }
             }
         };
-        for_each_group(omma, collection, kind, FramesAndPages::Exclude, add_group).await?;
+        for_each_group(omma, collection, kind, add_group).await?;
     }
     Ok(pairs.into_values().collect())
 }

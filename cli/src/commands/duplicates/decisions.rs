@@ -3,6 +3,8 @@
 //! A hidden duplicate is excluded from search results. It refers to its kept copy, the duplicate that stays visible.
 //! The server suggests a verdict for each image (keep, redundant or review), and the user's decision overrides it.
 
+use std::collections::HashSet;
+
 use clap::Args;
 use omma_cli_common::flags::CollectionArg;
 use omma_cli_common::text::format_count;
@@ -10,6 +12,7 @@ use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, Dupl
 use omma_client::{ListOptions, Omma, filter};
 use omma_cluster::duplicates::relation::is_copy;
 use omma_cluster::duplicates::state::KEPT_COPY_ATTRIBUTE;
+use omma_common::ids::file_of;
 use omma_common::limits::MAX_IDS;
 use omma_terminal::Context;
 use omma_terminal::duplicates::list_groups;
@@ -18,9 +21,12 @@ use serde_json::json;
 
 use super::{Kind, to_proto_kind};
 
+/// The number of videos or documents in one request. The server writes all of their frames or pages.
+const FILES_PER_REQUEST: usize = 10;
+
 #[derive(Debug, Args)]
 pub(super) struct IdArgs {
-    /// IDs of the images.
+    /// IDs of the images, videos or documents.
     #[arg(required = true, num_args = 1..=MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
@@ -30,7 +36,7 @@ pub(super) struct IdArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("image_selection").required(true))]
 pub(super) struct SelectionArgs {
-    /// IDs of the images.
+    /// IDs of the images, videos or documents.
     #[arg(group = "image_selection")]
     ids: Vec<String>,
     /// Select all duplicates of this kind, even if they are not marked as redundant. The best copy in each group is not
@@ -125,6 +131,7 @@ pub(super) async fn set_visibility(
         all,
         collection_arg,
     } = selection;
+    let mut file_ids = Vec::new();
     if all && !should_hide {
         // Find all hidden images by filtering for the attribute that refers to their kept copy. Listing the duplicate
         // groups instead would miss some hidden images, such as those whose kept copy has been deleted.
@@ -141,19 +148,24 @@ pub(super) async fn set_visibility(
             .await?;
     } else if all || kind.is_some() {
         for group in list_groups(omma, &collection_arg.collection, to_proto_kind(kind)).await? {
-            ids.extend(
-                group
-                    .images
-                    .iter()
-                    .filter(|image| is_selected(image, &group, kind, should_hide))
-                    .map(|image| image.id.clone()),
-            );
+            for image in group
+                .images
+                .iter()
+                .filter(|image| is_selected(image, &group, kind, should_hide))
+            {
+                let selected_ids = if image.file_id.is_empty() {
+                    &mut ids
+                } else {
+                    &mut file_ids
+                };
+                selected_ids.push(image.id.clone());
+            }
         }
     }
 
     ids.sort_unstable();
     ids.dedup();
-    for ids in ids.chunks(MAX_IDS) {
+    for ids in ids.chunks(MAX_IDS).chain(file_ids.chunks(FILES_PER_REQUEST)) {
         let (hide, unhide) = if should_hide {
             (ids.to_vec(), Vec::new())
         } else {
@@ -172,7 +184,8 @@ pub(super) async fn set_visibility(
     } else {
         "Restored {} to search results."
     };
-    print_outcome(context, ids.len(), template)
+    let files: HashSet<_> = ids.iter().chain(&file_ids).map(|id| file_of(id)).collect();
+    print_outcome(context, files.len(), template)
 }
 
 /// Returns whether `--all` or `--kind` selects `image` for hiding or unhiding.

@@ -10,7 +10,7 @@ use omma_client::proto::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind
 use omma_cluster::duplicates::FileAttributesView;
 use omma_common::file_attributes::MISSING_FLAG;
 use omma_terminal::Context;
-use omma_terminal::duplicates::{FramesAndPages, explain_verdict, for_each_group};
+use omma_terminal::duplicates::{explain_verdict, for_each_group};
 use omma_terminal::exit::CliError;
 use omma_terminal::json;
 use omma_terminal::table::{Column, Table};
@@ -84,13 +84,9 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
     let mut listing = Listing::default();
     let limit = args.limit(context);
     let kind = to_proto_kind(args.kind);
-    listing.counts = for_each_group(
-        omma,
-        &args.collection_arg.collection,
-        kind,
-        FramesAndPages::Exclude,
-        |group| listing.add(group, limit),
-    )
+    listing.counts = for_each_group(omma, &args.collection_arg.collection, kind, |group| {
+        listing.add(group, limit)
+    })
     .await?;
 
     let Listing {
@@ -255,5 +251,10 @@ fn table_row(image: &DuplicateImage) -> [String; 5] {
         "" => image.relation.as_ref().map(format_relation).unwrap_or_default(),
         other_id => format!("identical to {other_id}"),
     };
-    [verdict, image.id.clone(), pixels, relation, explain_verdict(image)]
+    let name = if image.file_id.is_empty() {
+        &image.id
+    } else {
+        &image.file_id
+    };
+    [verdict, name.clone(), pixels, relation, explain_verdict(image)]
 }

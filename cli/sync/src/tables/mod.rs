@@ -12,7 +12,6 @@ mod names;
 mod separated;
 
 use std::borrow::Cow;
-use std::ffi::OsStr;
 use std::path::Path;
 
 use omma_cli_common::text::decode_naming_encoding;
@@ -60,9 +59,7 @@ fn without_type(header: &str) -> &str {
 
 fn is_file_name(cell: &str) -> bool {
     let name = Path::new(cell);
-    // An extension of digits is more likely a fraction, as in 1.264.
-    let has_letter = |extension: &OsStr| extension.as_encoded_bytes().iter().any(u8::is_ascii_alphabetic);
-    name.extension().is_some_and(has_letter) && classify_name(name) != FileKind::Other
+    name.extension().is_some() && classify_name(name) != FileKind::Other
 }
 
 /// How a cell was written.

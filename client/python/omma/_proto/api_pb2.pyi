@@ -149,6 +149,7 @@ class MoveReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MOVE_REASON_OFFLINE: _ClassVar[MoveReason]
     MOVE_REASON_REPLACED: _ClassVar[MoveReason]
     MOVE_REASON_REBALANCE: _ClassVar[MoveReason]
+    MOVE_REASON_REPLICATION: _ClassVar[MoveReason]
 
 class MovePhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -345,6 +346,7 @@ MOVE_REASON_DRAIN: MoveReason
 MOVE_REASON_OFFLINE: MoveReason
 MOVE_REASON_REPLACED: MoveReason
 MOVE_REASON_REBALANCE: MoveReason
+MOVE_REASON_REPLICATION: MoveReason
 MOVE_PHASE_UNSPECIFIED: MovePhase
 MOVE_PHASE_WAITING: MovePhase
 MOVE_PHASE_COPYING: MovePhase
@@ -1879,7 +1881,7 @@ class ListImagesResponse(_message.Message):
     def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class CountImagesRequest(_message.Message):
-    __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens", "period")
+    __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens", "period", "include_schema")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
@@ -1887,6 +1889,7 @@ class CountImagesRequest(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     PERIOD_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     collection: str
     filter: Filter
     attributes: _containers.RepeatedScalarFieldContainer[str]
@@ -1894,10 +1897,11 @@ class CountImagesRequest(_message.Message):
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     period: Period
-    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., period: _Optional[_Union[Period, str]] = ...) -> None: ...
+    include_schema: bool
+    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., period: _Optional[_Union[Period, str]] = ..., include_schema: bool = ...) -> None: ...
 
 class CountImagesResponse(_message.Message):
-    __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes", "missing_counts")
+    __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes", "missing_counts", "schema")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1910,12 +1914,32 @@ class CountImagesResponse(_message.Message):
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
     image_count: int
     attributes: _containers.RepeatedCompositeFieldContainer[AttributeCounts]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
     mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
     missing_counts: _containers.ScalarMap[str, int]
-    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
+    schema: AttributeSchema
+    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., schema: _Optional[_Union[AttributeSchema, _Mapping]] = ...) -> None: ...
+
+class AttributeSchema(_message.Message):
+    __slots__ = ("attributes", "truncated")
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    attributes: _containers.RepeatedCompositeFieldContainer[AttributeUsage]
+    truncated: bool
+    def __init__(self, attributes: _Optional[_Iterable[_Union[AttributeUsage, _Mapping]]] = ..., truncated: bool = ...) -> None: ...
+
+class AttributeUsage(_message.Message):
+    __slots__ = ("attribute", "image_count", "types")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    TYPES_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    image_count: int
+    types: _containers.RepeatedScalarFieldContainer[AttributeType]
+    def __init__(self, attribute: _Optional[str] = ..., image_count: _Optional[int] = ..., types: _Optional[_Iterable[_Union[AttributeType, str]]] = ...) -> None: ...
 
 class AttributeCounts(_message.Message):
     __slots__ = ("attribute", "values", "truncated", "ranking_uncertain")
@@ -1971,7 +1995,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates", "keywords", "boosts", "include_total", "facets", "order_by", "max_total", "explain", "objects", "moments", "parse_negations", "require_all_words")
+    __slots__ = ("image", "embedding", "image_id", "text", "targets", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity", "text_weight", "treat_as_unseen", "parse_dates", "keywords", "boosts", "include_total", "facets", "order_by", "max_total", "explain", "objects", "moments", "parse_negations", "require_all_words", "text_attributes", "as_subscription")
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -2003,6 +2027,8 @@ class Query(_message.Message):
     MOMENTS_FIELD_NUMBER: _ClassVar[int]
     PARSE_NEGATIONS_FIELD_NUMBER: _ClassVar[int]
     REQUIRE_ALL_WORDS_FIELD_NUMBER: _ClassVar[int]
+    TEXT_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    AS_SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     image: bytes
     embedding: Embedding
     image_id: str
@@ -2034,7 +2060,9 @@ class Query(_message.Message):
     moments: bool
     parse_negations: bool
     require_all_words: bool
-    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ..., keywords: _Optional[str] = ..., boosts: _Optional[_Iterable[_Union[Boost, _Mapping]]] = ..., include_total: bool = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., order_by: _Optional[_Union[OrderBy, _Mapping]] = ..., max_total: _Optional[int] = ..., explain: bool = ..., objects: _Optional[_Union[ObjectQuery, _Mapping]] = ..., moments: bool = ..., parse_negations: bool = ..., require_all_words: bool = ...) -> None: ...
+    text_attributes: _containers.RepeatedScalarFieldContainer[str]
+    as_subscription: bool
+    def __init__(self, image: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., targets: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ..., text_weight: _Optional[float] = ..., treat_as_unseen: bool = ..., parse_dates: bool = ..., keywords: _Optional[str] = ..., boosts: _Optional[_Iterable[_Union[Boost, _Mapping]]] = ..., include_total: bool = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., order_by: _Optional[_Union[OrderBy, _Mapping]] = ..., max_total: _Optional[int] = ..., explain: bool = ..., objects: _Optional[_Union[ObjectQuery, _Mapping]] = ..., moments: bool = ..., parse_negations: bool = ..., require_all_words: bool = ..., text_attributes: _Optional[_Iterable[str]] = ..., as_subscription: bool = ...) -> None: ...
 
 class OrderBy(_message.Message):
     __slots__ = ("attribute", "descending")
@@ -2530,6 +2558,18 @@ class SetGroupCountResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class SetReplicationFactorRequest(_message.Message):
+    __slots__ = ("replication_factor", "request_id")
+    REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    replication_factor: int
+    request_id: str
+    def __init__(self, replication_factor: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class SetReplicationFactorResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class RecoverClusterRequest(_message.Message):
     __slots__ = ("lost_node_ids", "recreate_lost_groups")
     LOST_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
@@ -2651,7 +2691,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "target_group_count", "encoder_nodes", "health")
+    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "target_group_count", "encoder_nodes", "health", "replication_factor", "read_replicas")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -2662,6 +2702,8 @@ class GetClusterStatusResponse(_message.Message):
     TARGET_GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
     ENCODER_NODES_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
+    REPLICATION_FACTOR_FIELD_NUMBER: _ClassVar[int]
+    READ_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     nodes: _containers.RepeatedCompositeFieldContainer[NodeStatus]
@@ -2672,7 +2714,9 @@ class GetClusterStatusResponse(_message.Message):
     target_group_count: int
     encoder_nodes: _containers.RepeatedCompositeFieldContainer[EncoderNodeStatus]
     health: ClusterHealth
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., target_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ...) -> None: ...
+    replication_factor: int
+    read_replicas: _containers.RepeatedCompositeFieldContainer[NodeStatus]
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., target_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., replication_factor: _Optional[int] = ..., read_replicas: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ...) -> None: ...
 
 class ClusterHealth(_message.Message):
     __slots__ = ("state", "problems", "warnings")
@@ -2697,7 +2741,7 @@ class EncoderNodeStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., version: _Optional[str] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("node_id", "address", "reachable", "version", "uptime", "encoder", "zone", "state", "replica_count", "models")
+    __slots__ = ("node_id", "address", "reachable", "version", "uptime", "encoder", "zone", "state", "replica_count", "models", "flag_conflicts")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     REACHABLE_FIELD_NUMBER: _ClassVar[int]
@@ -2708,6 +2752,7 @@ class NodeStatus(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     REPLICA_COUNT_FIELD_NUMBER: _ClassVar[int]
     MODELS_FIELD_NUMBER: _ClassVar[int]
+    FLAG_CONFLICTS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     address: str
     reachable: bool
@@ -2718,7 +2763,8 @@ class NodeStatus(_message.Message):
     state: NodeState
     replica_count: int
     models: _containers.RepeatedCompositeFieldContainer[ModelStatus]
-    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., reachable: bool = ..., version: _Optional[str] = ..., uptime: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encoder: _Optional[_Union[EncoderStatus, _Mapping]] = ..., zone: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., replica_count: _Optional[int] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ...) -> None: ...
+    flag_conflicts: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., reachable: bool = ..., version: _Optional[str] = ..., uptime: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encoder: _Optional[_Union[EncoderStatus, _Mapping]] = ..., zone: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., replica_count: _Optional[int] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ..., flag_conflicts: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ModelStatus(_message.Message):
     __slots__ = ("name", "loaded", "error", "images_encoded", "device", "images_per_second")
@@ -2755,7 +2801,7 @@ class EncoderStatus(_message.Message):
     def __init__(self, model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., device: _Optional[str] = ..., runtime: _Optional[str] = ..., images_encoded: _Optional[int] = ..., batches: _Optional[int] = ..., text_encoder: _Optional[str] = ...) -> None: ...
 
 class GroupStatus(_message.Message):
-    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "sync_state", "health")
+    __slots__ = ("group_id", "leader_node_id", "term", "slot_count", "replicas", "sync_state", "health", "read_replicas")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     LEADER_NODE_ID_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -2763,6 +2809,7 @@ class GroupStatus(_message.Message):
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     SYNC_STATE_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
+    READ_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     group_id: int
     leader_node_id: int
     term: int
@@ -2770,7 +2817,8 @@ class GroupStatus(_message.Message):
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaStatus]
     sync_state: SyncState
     health: HealthState
-    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., sync_state: _Optional[_Union[SyncState, str]] = ..., health: _Optional[_Union[HealthState, str]] = ...) -> None: ...
+    read_replicas: _containers.RepeatedCompositeFieldContainer[ReplicaStatus]
+    def __init__(self, group_id: _Optional[int] = ..., leader_node_id: _Optional[int] = ..., term: _Optional[int] = ..., slot_count: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., sync_state: _Optional[_Union[SyncState, str]] = ..., health: _Optional[_Union[HealthState, str]] = ..., read_replicas: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ...) -> None: ...
 
 class ReplicaStatus(_message.Message):
     __slots__ = ("node_id", "reachable", "role", "last_log_index", "committed_index", "applied_index", "image_count", "digest", "graph_count", "unindexed_count", "tombstone_count", "checkpoint_index", "received_count", "thumbnail_bytes")
@@ -3019,7 +3067,7 @@ class DuplicateGroup(_message.Message):
     def __init__(self, group_id: _Optional[str] = ..., images: _Optional[_Iterable[_Union[DuplicateImage, _Mapping]]] = ...) -> None: ...
 
 class DuplicateImage(_message.Message):
-    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to", "verdict", "preferred_id", "review_reason", "extras", "kept_copy_id")
+    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to", "verdict", "preferred_id", "review_reason", "extras", "kept_copy_id", "file_id")
     class FileAttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -3039,6 +3087,7 @@ class DuplicateImage(_message.Message):
     REVIEW_REASON_FIELD_NUMBER: _ClassVar[int]
     EXTRAS_FIELD_NUMBER: _ClassVar[int]
     KEPT_COPY_ID_FIELD_NUMBER: _ClassVar[int]
+    FILE_ID_FIELD_NUMBER: _ClassVar[int]
     id: str
     relation: Relation
     keep: bool
@@ -3051,7 +3100,8 @@ class DuplicateImage(_message.Message):
     review_reason: ReviewReason
     extras: _containers.RepeatedScalarFieldContainer[str]
     kept_copy_id: str
-    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ..., verdict: _Optional[_Union[Verdict, str]] = ..., preferred_id: _Optional[str] = ..., review_reason: _Optional[_Union[ReviewReason, str]] = ..., extras: _Optional[_Iterable[str]] = ..., kept_copy_id: _Optional[str] = ...) -> None: ...
+    file_id: str
+    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ..., verdict: _Optional[_Union[Verdict, str]] = ..., preferred_id: _Optional[str] = ..., review_reason: _Optional[_Union[ReviewReason, str]] = ..., extras: _Optional[_Iterable[str]] = ..., kept_copy_id: _Optional[str] = ..., file_id: _Optional[str] = ...) -> None: ...
 
 class FindDuplicatesRequest(_message.Message):
     __slots__ = ("collection", "request_id")
@@ -3184,7 +3234,7 @@ class DuplicatesOfImage(_message.Message):
     def __init__(self, id: _Optional[str] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., incomplete: bool = ...) -> None: ...
 
 class Subscription(_message.Message):
-    __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time", "appearance_gap", "report_removals")
+    __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time", "appearance_gap", "report_removals", "once_per_file", "min_relevance", "box", "parse_dates", "parse_negations")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -3195,6 +3245,11 @@ class Subscription(_message.Message):
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
     APPEARANCE_GAP_FIELD_NUMBER: _ClassVar[int]
     REPORT_REMOVALS_FIELD_NUMBER: _ClassVar[int]
+    ONCE_PER_FILE_FIELD_NUMBER: _ClassVar[int]
+    MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    PARSE_DATES_FIELD_NUMBER: _ClassVar[int]
+    PARSE_NEGATIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     text: str
     image_id: str
@@ -3205,7 +3260,12 @@ class Subscription(_message.Message):
     create_time: _timestamp_pb2.Timestamp
     appearance_gap: _duration_pb2.Duration
     report_removals: bool
-    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., report_removals: bool = ...) -> None: ...
+    once_per_file: bool
+    min_relevance: float
+    box: BoundingBox
+    parse_dates: bool
+    parse_negations: bool
+    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., report_removals: bool = ..., once_per_file: bool = ..., min_relevance: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., parse_dates: bool = ..., parse_negations: bool = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ("image_id", "score", "box", "time", "cursor", "relevance", "attributes", "image_deleted", "kind")
@@ -3237,7 +3297,7 @@ class Event(_message.Message):
     def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ..., relevance: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., image_deleted: bool = ..., kind: _Optional[_Union[EventKind, str]] = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("collection", "subscription", "image", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id", "appearance_gap", "report_removals")
+    __slots__ = ("collection", "subscription", "image", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id", "appearance_gap", "report_removals", "once_per_file", "parse_dates", "parse_negations")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FIELD_NUMBER: _ClassVar[int]
@@ -3253,6 +3313,9 @@ class CreateSubscriptionRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     APPEARANCE_GAP_FIELD_NUMBER: _ClassVar[int]
     REPORT_REMOVALS_FIELD_NUMBER: _ClassVar[int]
+    ONCE_PER_FILE_FIELD_NUMBER: _ClassVar[int]
+    PARSE_DATES_FIELD_NUMBER: _ClassVar[int]
+    PARSE_NEGATIONS_FIELD_NUMBER: _ClassVar[int]
     collection: str
     subscription: str
     image: bytes
@@ -3268,7 +3331,10 @@ class CreateSubscriptionRequest(_message.Message):
     request_id: str
     appearance_gap: _duration_pb2.Duration
     report_removals: bool
-    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., image: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., report_removals: bool = ...) -> None: ...
+    once_per_file: bool
+    parse_dates: bool
+    parse_negations: bool
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., image: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ..., appearance_gap: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., report_removals: bool = ..., once_per_file: bool = ..., parse_dates: bool = ..., parse_negations: bool = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription",)

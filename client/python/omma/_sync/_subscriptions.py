@@ -47,6 +47,7 @@ class Subscriptions:
         retention: timedelta = timedelta(days=7),
         appearance_gap: timedelta | None = None,
         report_removals: bool = False,
+        once_per_file: bool = False,
     ) -> Subscription:
         """Subscribes to new images that match one of `image` (or an embedding), `image_id` and `text`.
 
@@ -59,6 +60,8 @@ class Subscriptions:
           frames belong to one appearance if they are consecutive, or at most this far apart.
         - `report_removals`: make it a change feed, which also emits an event when a matching image is deleted, expires
           or stops matching. See `Event.kind`. Without a query or a filter, all images match.
+        - `once_per_file`: emit one event for each matching file, even if it is a video or document, and none if it is
+          updated or renamed.
         """
         if not isinstance(retention, timedelta):
             raise invalid_argument(f"retention= must be a timedelta, not {retention!r:.60}")
@@ -75,6 +78,7 @@ class Subscriptions:
             min_relevance=min_relevance,
             appearance_gap=duration_to_proto("appearance_gap=", appearance_gap),
             report_removals=report_removals,
+            once_per_file=once_per_file,
             request_id=new_request_id(),
         )
         request.retention.FromTimedelta(retention)

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use omma_common::file_attributes::Attributes;
 use omma_common::limits::MAX_SEPARATIONS;
 use omma_proto::attributes::{boolean, integer, string, strings};
-use omma_proto::v1::{Decision, DuplicateKind, SkipReason};
-use omma_proto_internal::v1::{DuplicateChange, DuplicateState, Matches};
+use omma_proto::v1::{Decision, DuplicateKind, Relation, SkipReason};
+use omma_proto_internal::v1::{DuplicateChange, DuplicateState, Matches, Membership};
 use prost::Message;
 
 use crate::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
@@ -24,6 +24,8 @@ pub const GROUP_ATTRIBUTE: &str = "omma.duplicates.group";
 pub const KIND_ATTRIBUTE: &str = "omma.duplicates.kind";
 /// Set on a representative: the kinds of duplicates in its group.
 pub const MEMBER_KINDS_ATTRIBUTE: &str = "omma.duplicates.kinds";
+/// Set on the frames and pages of a file in a group: whether this one stands for the file. See [`is_lead`].
+pub const LEAD_ATTRIBUTE: &str = "omma.duplicates.lead";
 /// The image is marked as hidden. [`super::hidden`] decides whether a particular read omits it.
 pub const HIDDEN_ATTRIBUTE: &str = "omma.duplicates.hidden";
 /// Set on a hidden image: the [`CONTENT_KEY_ATTRIBUTE`] of its kept copy.
@@ -49,6 +51,32 @@ pub fn kind_name(kind: DuplicateKind) -> String {
     kind.as_str_name().trim_start_matches("DUPLICATE_KIND_").to_lowercase()
 }
 
+/// Whether a membership is that of a *lead*: the frame or page that stands for its file in the listed group.
+pub fn is_lead(membership: &Membership) -> bool {
+    membership.group_id == membership.file_group_id
+}
+
+/// Whether the video or document with the membership `kept` shows all that the one with `hidden` does, so that it can
+/// be its kept copy. Both must be in one group.
+pub fn can_replace_file(kept: &Membership, hidden: &Membership) -> bool {
+    let is_similar = |relation: &Relation| relation.kind() == DuplicateKind::SimilarShot;
+    let lacks_content = |relation: &Relation| relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
+    let shows_less = (kept.relation.as_ref()).is_some_and(|relation| is_similar(relation) || lacks_content(relation));
+    let shows_more = (hidden.relation.as_ref()).is_some_and(|relation| is_similar(relation) || relation.is_whole);
+    kept.content_key == hidden.content_key || !(shows_less || shows_more)
+}
+
+/// Returns the kind of duplicate that a member counts as, or `None` for a representative. An image with the same bytes
+/// as a higher-ranked member counts as identical, whatever its relation to the representative is.
+pub fn kind_of(membership: &Membership) -> Option<DuplicateKind> {
+    let relation = membership.relation.as_ref()?;
+    Some(if membership.has_identical_copy {
+        DuplicateKind::Identical
+    } else {
+        relation.kind()
+    })
+}
+
 /// Reads the duplicate state from an image's field values. An undecodable state is treated as absent.
 pub fn read(values: &Values) -> DuplicateState {
     DuplicateState::decode(values::decode_attributes(values, DUPLICATES).payload).unwrap_or_default()
@@ -67,14 +95,12 @@ pub fn encode_state(state: &DuplicateState) -> Bytes {
         add(KEPT_COPY_ATTRIBUTE, integer(state.kept_copy_key));
     }
     if let Some(membership) = &state.membership {
-        // `relation` says how the image relates to the representative, so it is `None` for the representative itself.
-        match &membership.relation {
-            // An image with the same bytes as a higher-ranked member counts as identical, whatever its relation is.
-            Some(_) if membership.has_identical_copy => {
-                add(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical)))
-            }
-            Some(relation) => add(KIND_ATTRIBUTE, string(kind_name(relation.kind()))),
+        match kind_of(membership) {
+            Some(kind) => add(KIND_ATTRIBUTE, string(kind_name(kind))),
             None => add(MEMBER_KINDS_ATTRIBUTE, strings(membership.kinds().map(kind_name))),
+        }
+        if !membership.file_group_id.is_empty() {
+            add(LEAD_ATTRIBUTE, boolean(is_lead(membership)));
         }
         add(GROUP_ATTRIBUTE, string(&membership.group_id));
         if !is_hidden {
@@ -155,8 +181,6 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
 
 #[cfg(test)]
 mod tests {
-    use omma_proto_internal::v1::Membership;
-
     use super::*;
     use crate::duplicates::relation::identical;
 

@@ -6,14 +6,16 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use omma_common::file_attributes::Attributes;
+use omma_common::file_attributes::{Attributes, FILE_DIGEST};
 use omma_common::ids::FieldId;
+use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Absence, Collection, Embedding, Image, NewImage};
-use omma_proto_internal::v1::{GroupImage, RenameToken, UpsertRecord};
+use omma_proto_internal::v1::{FormerName, GroupImage, RenameToken, UpsertRecord};
 use prost::Message;
 use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
+use super::file_edits::describes_file;
 use super::file_value::StoredFileAttributes;
 use super::inheritance::{ImageChange, is_inherited};
 use super::objects;
@@ -92,24 +94,38 @@ impl ImageSelection {
 }
 
 /// Encodes a rename token: the field values that `image` keeps when it is renamed. A client renames an image by
-/// upserting it under the new ID, together with this token. The token is empty if there are no values to keep.
+/// upserting it under the new ID, together with this token. The token is empty if there is nothing to rename.
 fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     let schema = Schema::from(collection);
     let mut inherited_values = image.values.clone();
     inherited_values.retain(|id, _| schema.get(*id).is_some_and(is_in_rename_token));
 
-    let file_attributes = StoredFileAttributes::from_values(&image.values).inherited_on_rename();
+    let mut stored_file = values::decode_attributes(&image.values, FILE_ATTRIBUTES).attributes;
+    let mut file_attributes = StoredFileAttributes::from_values(&image.values).inherited_on_rename();
+    // The digest is not inherited. It names the file for which the duplicate state holds.
+    if describes_file(&image.values) {
+        file_attributes.extend(stored_file.remove_entry(FILE_DIGEST));
+    }
     if !file_attributes.is_empty() {
         inherited_values.insert(
             FILE_ATTRIBUTES,
             values::encode_attributes(file_attributes, Bytes::new()),
         );
     }
-    if inherited_values.is_empty() {
+    if inherited_values.is_empty() && image.content_digest.is_empty() {
         return Vec::new();
     }
 
+    let folder = match stored_file.get("folder").and_then(|value| value.kind.clone()) {
+        Some(Kind::StringValue(folder)) => Some(folder),
+        _ => None,
+    };
+    let former_name = FormerName {
+        id: image.id.clone(),
+        folder,
+    };
     let token = RenameToken {
+        former_name: Some(former_name),
         collection_uid: collection.uid,
         content_digest: image.content_digest.clone(),
         values: inherited_values,

@@ -16,7 +16,8 @@ use omma_common::ids::FieldId;
 use omma_proto::v1::WriteEffect;
 use omma_proto_internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
 
-use super::built_in::THUMBNAIL;
+use super::built_in::{DUPLICATES, THUMBNAIL};
+use super::file_edits::drop_if_file_changed;
 use super::stored::{has_embeddings, is_client_supplied};
 use super::values::Values;
 
@@ -136,6 +137,9 @@ pub fn image_after_write(
         if let Some(value) = value {
             values.insert(*id, value.clone());
         }
+    }
+    if !write.values.contains_key(&DUPLICATES) {
+        drop_if_file_changed(old.values, &mut values);
     }
     Some(ImageAfterWrite {
         values,

@@ -8,6 +8,7 @@
 
 pub mod built_in;
 mod field;
+pub mod file_edits;
 pub mod file_value;
 pub mod image;
 pub mod inheritance;

@@ -11,6 +11,7 @@ use omma_proto_internal::v1::{AttributeLimits, RecordProblem};
 use prost::Message;
 
 use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use super::file_edits::drop_if_file_changed;
 use super::file_value::StoredFileAttributes;
 use super::inheritance::ImageBeforeWrite;
 use super::values::{self, Values};
@@ -81,6 +82,7 @@ pub fn apply_update(
         let mut file = StoredFileAttributes::from_values(old.values);
         file.merge(update.file_attributes.clone());
         new_values.insert(FILE_ATTRIBUTES, file.encode());
+        drop_if_file_changed(old.values, &mut new_values);
     }
     new_values.retain(|_, value| !value.is_empty());
     Ok(new_values)

@@ -24,7 +24,8 @@ pub(super) fn review_verdict(kept: &Candidate<'_>, reason: ReviewReason) -> Dupl
 /// Returns the verdict for `copy`, assuming that `kept` is not deleted.
 pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
     let is_identical = has_identical_content(copy, kept);
-    let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
+    // The pixels of one frame or page prove nothing about the others, or about a video's sound.
+    let has_same_pixels = is_identical || (!copy.is_whole_file() && kept.quality.has_same_pixels(&copy.quality));
     let losses = data_lost_by_deleting(copy, kept, is_identical);
 
     // `shares_file` means that another image refers to the same file on disk, so deleting the copy would free no space
@@ -150,6 +151,9 @@ fn data_lost_by_deleting(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identica
         }
     }
 
+    if copy.is_whole_file() {
+        losses.retain(|name| *name != "pages");
+    }
     losses.sort_unstable();
     losses.dedup();
     losses.into_iter().map(str::to_owned).collect()

@@ -360,6 +360,23 @@ fn choosing_a_copy_does_not_make_the_original_redundant() {
 }
 
 #[test]
+fn a_file_that_is_grouped_as_a_whole_is_redundant_only_if_it_is_identical() {
+    for (digest, review_reason) in [("x", ReviewReason::Unspecified), ("y", ReviewReason::Ambiguous)] {
+        let mut members =
+            [("a", "x"), ("b", digest)].map(|(id, digest)| member(id, 1, json!({ "page": 2, "file_digest": digest })));
+        for member in &mut members {
+            member.id.push_str("#page=2");
+            member.duplicate_state.membership.as_mut().unwrap().file_group_id = "a".into();
+        }
+        let group = group(&members);
+        let copy = &group.images[1];
+        assert_eq!((copy.file_id.as_str(), copy.review_reason()), ("b", review_reason));
+        assert_eq!(copy.verdict() == Verdict::Redundant, digest == "x");
+        assert!(!is_implied_by_first_page(&group));
+    }
+}
+
+#[test]
 fn pages_are_redundant_only_if_their_whole_files_are_identical() {
     for (page, digest, is_redundant) in [(1, "x", true), (2, "x", true), (1, "y", false), (2, "y", false)] {
         let page_of = |id, digest| member(id, 1, json!({ "page": page, "file_digest": digest }));

@@ -20,6 +20,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::models::strip_uncropped_suffix;
 use omma_common::retry::Backoff;
 use omma_proto_internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse, ModelTraits, ScoreScale};
+use omma_server::single_flight::SingleFlight;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -191,8 +192,8 @@ impl ClusterCache {
             .unwrap_or_default()
     }
 
-    /// Reads all metadata from the metadata leader. The embeddings of subscriptions (stored queries) are only included
-    /// for the collection that is being backed up, whose UID is `backup_collection_uid`.
+    /// Reads the nodes, groups and field sources from the metadata leader. For a backup, also reads the collection
+    /// `backup_collection_uid` and its subscriptions (stored queries), including their embeddings.
     ///
     /// # Errors
     /// Fails if the metadata leader does not respond in time.
@@ -204,6 +205,7 @@ impl ClusterCache {
         let request = GetMetadataRequest {
             linearizable: true,
             backup_collection_uid: backup_collection_uid.unwrap_or_default(),
+            without_entries: true,
             ..Default::default()
         };
         send_to_leader(self, METADATA_GROUP, deadline, request).await
@@ -266,11 +268,17 @@ impl ClusterCache {
             .ok_or_else(|| unknown_collection(name))
     }
 
+    /// Returns clients for the replicas of `group`, including its read replicas.
+    pub(crate) fn readable_replicas(&self, map: &ClusterMap, group: GroupId) -> impl Iterator<Item = Arc<NodeClient>> {
+        let nodes = map.replicas(group).iter().chain(map.serving_read_replicas(group));
+        let addresses = nodes.filter_map(|id| map.address(*id));
+        addresses.filter_map(|address| self.nodes.get(address).ok())
+    }
+
     /// Returns clients for the replicas of `group`: healthy nodes first, and then by ascending load. Ties are broken
     /// randomly, so that coordinators do not all choose the same node.
     pub fn preferred_replicas(&self, map: &ClusterMap, group: GroupId) -> Vec<Arc<NodeClient>> {
-        let addresses = map.replicas(group).iter().filter_map(|id| map.address(*id));
-        let mut nodes: Vec<_> = addresses.filter_map(|address| self.nodes.get(address).ok()).collect();
+        let mut nodes: Vec<_> = self.readable_replicas(map, group).collect();
         nodes.shuffle(&mut rand::rng());
         nodes.sort_by_cached_key(|node| (node.is_in_cooldown(), node.in_flight()));
         nodes
@@ -311,13 +319,14 @@ impl ClusterCache {
         deadline.run("a newer cluster map", pause).await.unwrap_or(false)
     }
 
-    fn metadata_request(&self) -> GetMetadataRequest {
+    pub(crate) fn metadata_request(&self) -> GetMetadataRequest {
         let (known_version, known_cluster_id) = self
             .cached_map()
             .map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
         GetMetadataRequest {
             known_version,
             known_cluster_id,
+            accepts_changes: true,
             ..Default::default()
         }
     }
@@ -407,7 +416,11 @@ impl ClusterCache {
 
         // The cluster ID is empty until the cluster has formed.
         let metadata = response.metadata.filter(|metadata| !metadata.cluster_id.is_empty());
-        match metadata.map(ClusterMap::from_metadata) {
+        let map = match response.changes {
+            Some(changes) => self.cached_map().and_then(|map| map.with_changes(&changes).transpose()),
+            None => metadata.map(ClusterMap::from_metadata),
+        };
+        match map {
             Some(Ok(map)) => self.install_map(Arc::new(map)),
             Some(Err(error)) => tracing::warn!(%error, "ignored an invalid cluster map"),
             None => {}
@@ -444,8 +457,7 @@ impl ClusterCache {
             self.traits.lock().retain(|id, _| is_used(id));
             let seeds = self.seeds.iter().map(String::as_str);
             self.nodes.retain(
-                &map.nodes
-                    .values()
+                &map.nodes_and_read_replicas()
                     .map(|node| node.address.as_str())
                     .chain(seeds)
                     .collect(),
@@ -459,6 +471,11 @@ impl ClusterCache {
     /// A recovery from quorum loss also changes the ID. A recovery of the cached cluster is accepted at once. The nodes
     /// that the recovery declared lost are never accepted, even if they were recovered separately.
     fn accept_cluster(&self, response: &GetMetadataResponse) -> bool {
+        if let Some(changes) = &response.changes {
+            return self
+                .cached_map()
+                .is_some_and(|map| map.cluster_id == changes.cluster_id);
+        }
         let Some(metadata) = &response.metadata else {
             return true;
         };
@@ -523,25 +540,6 @@ fn disconnected_reason(has_map: bool, time_since_last_contact: Option<Duration>)
 pub fn unknown_collection(name: &str) -> ApiError {
     ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}"))
         .with_metadata("collection", name)
-}
-
-/// Coalesces concurrent refreshes. All callers that arrive while a refresh is running wait for one further refresh.
-/// The mutex holds the start time of the latest successful refresh.
-#[derive(Debug, Default)]
-struct SingleFlight(tokio::sync::Mutex<Option<Instant>>);
-
-impl SingleFlight {
-    /// Runs `work`, unless another caller's run started after this call and succeeded.
-    async fn run<E>(&self, work: impl Future<Output = Result<(), E>>) -> Result<(), E> {
-        let called_at = Instant::now();
-        let mut last_start = self.0.lock().await;
-        if last_start.is_none_or(|started_at| started_at <= called_at) {
-            let started_at = Instant::now();
-            work.await?;
-            *last_start = Some(started_at);
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

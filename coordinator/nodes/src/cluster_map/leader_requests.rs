@@ -176,7 +176,7 @@ pub async fn send_to_leader<R: NodeRequest>(
 ///
 /// # Errors
 /// Fails if the node's address is unknown or invalid.
-pub fn client_for_node(
+fn client_for_node(
     cluster: &ClusterCache,
     map: &ClusterMap,
     node: NodeId,
@@ -200,7 +200,7 @@ pub fn client_for_node(
 
 /// Waits until a node other than `node` leads `group` in a term after `term`, and returns the error for the abandoned
 /// request.
-pub async fn wait_for_new_leader(cluster: &ClusterCache, group: GroupId, node: NodeId, term: u64) -> ApiError {
+async fn wait_for_new_leader(cluster: &ClusterCache, group: GroupId, node: NodeId, term: u64) -> ApiError {
     let is_replaced = |leaders: &Leaders| {
         let leader = leaders.get(group);
         leader.term > term && leader.node_id.is_some_and(|id| id != node)

@@ -5,17 +5,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use omma_cluster::metadata_records;
 use omma_cluster::slot::{SLOT_COUNT, slot_of};
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::v1::{DeletedCollection, Model, NodeState, VectorSpace};
+use omma_proto::v1::{Model, NodeState, VectorSpace};
+use omma_proto_internal::SharedList;
 use omma_proto_internal::v1::{
-    DeletedCollectionEntry, Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange,
-    SubscriptionEntry, SubscriptionKey,
+    Group, GroupRequestHeader, JobEntry, Metadata, MetadataChanges, Node, SlotMove, SlotRange, SubscriptionEntry,
+    SubscriptionKey,
 };
 
 use super::Collection;
+use super::catalog::{Catalog, RetainedCollection};
 use crate::node_client::{NodeRequest, RequestKind};
 
 /// The nodes, shard groups and collections of the cluster at one metadata version.
@@ -29,25 +32,29 @@ pub struct ClusterMap {
     pub cluster_id: String,
     /// See `Metadata.feature_level`.
     feature_level: u32,
-    /// The shard nodes, by ID.
+    /// The shard nodes, by ID, without the read replicas.
     pub nodes: BTreeMap<NodeId, Node>,
+    /// The nodes that serve searches, but never vote. `Group.read_replicas` lists those that have caught up.
+    pub read_replicas: BTreeMap<NodeId, Node>,
+    /// The desired number of replicas of each shard group.
+    pub replication_factor: u32,
     /// The Raft groups, by ID.
     pub groups: BTreeMap<GroupId, Group>,
     /// The collections, by name.
-    pub collections: BTreeMap<String, Arc<Collection>>,
+    pub collections: Arc<BTreeMap<String, Arc<Collection>>>,
     /// The collections that can be undeleted, ordered by UID.
-    pub deleted_collections: Vec<RetainedCollection>,
+    pub deleted_collections: Arc<[RetainedCollection]>,
     /// Maps each alias to a collection name. Aliases and collections share one namespace.
-    pub aliases: BTreeMap<String, String>,
+    pub aliases: Arc<BTreeMap<String, String>>,
     /// The vector space (the ID and dimension of the embeddings) of the model that the shard nodes were started with.
     pub encoder_space: Option<VectorSpace>,
     /// The saved queries that new images are matched against, sorted by collection UID and subscription ID. Their
     /// embeddings are only included if the map was read for a backup.
-    subscriptions: Vec<SubscriptionEntry>,
+    subscriptions: SharedList<SubscriptionEntry>,
     /// Ordered by name.
     pub models: Vec<Model>,
     /// Ordered by ID.
-    pub jobs: Vec<JobEntry>,
+    pub jobs: SharedList<JobEntry>,
     /// Whether an admin has paused moving replicas between nodes, and slots between shard groups.
     pub moves_paused: bool,
     /// The transfers of slots between shard groups for resharding.
@@ -58,19 +65,11 @@ pub struct ClusterMap {
     pub last_manual_erasure_id: u64,
     /// The desired number of shard groups.
     pub target_groups: u32,
-    collections_by_uid: BTreeMap<u64, Arc<Collection>>,
+    /// Has the metadata that this map was built from.
+    catalog: Catalog,
     /// The shard group that owns each slot.
     slot_owners: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
-}
-
-/// A deleted collection that can be undeleted.
-#[derive(Debug, Clone)]
-pub struct RetainedCollection {
-    /// The entry that the API lists.
-    pub description: DeletedCollection,
-    /// The identity of the credentials that deleted it, or an empty string if that is unknown.
-    pub deleted_by: String,
 }
 
 impl ClusterMap {
@@ -85,8 +84,7 @@ impl ClusterMap {
             // a group that has just received slots could store new images without that field. If the field's backfill
             // job has already finished, nothing would compute the missing values later.
             let collection = self
-                .collections_by_uid
-                .get(&header.collection_uid)
+                .collection_by_uid(header.uid())
                 .filter(|collection| collection.cluster_id == header.cluster_id);
             // A read within a namespace has had some fields masked. It keeps the schema that was used for the masking,
             // so that the replica can check that schema.
@@ -126,8 +124,25 @@ impl ClusterMap {
     /// # Errors
     /// Fails if a slot does not have exactly one owner, or if a group has no replicas or one on an unknown node.
     pub fn from_metadata(metadata: Metadata) -> Result<Self, String> {
-        let mut nodes: BTreeMap<_, _> = metadata.nodes.into_iter().map(|node| (node.node_id, node)).collect();
-        for node in nodes.values_mut() {
+        Self::new(metadata, &Catalog::default())
+    }
+
+    /// Returns this map with `changes`, or `None` if they do not continue its version. Unchanged parts are shared.
+    ///
+    /// # Errors
+    /// Fails if the changes cannot be decoded, or for the reasons of [`Self::from_metadata`].
+    pub fn with_changes(&self, changes: &MetadataChanges) -> Result<Option<Self>, String> {
+        let metadata = metadata_records::with_changes(&self.catalog.metadata, changes);
+        let metadata = metadata.map_err(|error| error.to_string())?;
+        metadata.map(|metadata| Self::new(metadata, &self.catalog)).transpose()
+    }
+
+    fn new(metadata: Metadata, previous_catalog: &Catalog) -> Result<Self, String> {
+        let catalog = previous_catalog.updated(&metadata);
+        let by_id = |node: Node| (node.node_id, node);
+        let mut nodes: BTreeMap<_, _> = metadata.nodes.into_iter().map(by_id).collect();
+        let mut read_replicas: BTreeMap<_, _> = metadata.read_replicas.into_iter().map(by_id).collect();
+        for node in nodes.values_mut().chain(read_replicas.values_mut()) {
             if node.state() == NodeState::Unspecified {
                 node.set_state(NodeState::Active);
             }
@@ -161,17 +176,6 @@ impl ClusterMap {
             return Err(format!("slot {slot} belongs to no group"));
         }
 
-        let mut collections = BTreeMap::new();
-        for record in metadata.collections {
-            let Some(entry) = record.collection else { continue };
-            let collection = Collection {
-                entry,
-                last_field_id: record.last_field_id,
-                cluster_id: metadata.cluster_id.clone(),
-            };
-            collections.insert(collection.entry.name.clone(), Arc::new(collection));
-        }
-
         Ok(Self {
             version: metadata.version,
             epoch: metadata.epoch,
@@ -179,29 +183,27 @@ impl ClusterMap {
             cluster_id: metadata.cluster_id,
             all_nodes: nodes.keys().copied().collect(),
             nodes,
-            collections_by_uid: collections
-                .values()
-                .map(|collection| (collection.entry.uid, Arc::clone(collection)))
-                .collect(),
-            collections,
-            deleted_collections: metadata
-                .deleted_collections
-                .into_iter()
-                .filter_map(to_retained_collection)
-                .collect(),
+            collections: Arc::clone(&catalog.collections),
+            deleted_collections: Arc::clone(&catalog.deleted_collections),
             models: metadata.models,
             jobs: metadata.jobs,
-            aliases: metadata
-                .aliases
-                .into_iter()
-                .map(|alias| (alias.name, alias.collection))
-                .collect(),
+            aliases: Arc::clone(&catalog.aliases),
+            catalog,
             encoder_space: metadata.encoder_space.filter(|space| !space.id.is_empty()),
             subscriptions: metadata.subscriptions,
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,
             last_manual_erasure_id: metadata.last_manual_erasure_id,
+            read_replicas,
+            replication_factor: match metadata.target_replication {
+                0 => groups
+                    .values()
+                    .map(|group| group.replicas.len() as u32)
+                    .max()
+                    .unwrap_or(0),
+                target => target,
+            },
             target_groups: match metadata.target_groups {
                 // No number has been requested, so the current number stays.
                 0 => groups.len() as u32,
@@ -242,6 +244,7 @@ impl ClusterMap {
         let first = self.subscriptions.partition_point(|entry| entry.uid() < uid);
         self.subscriptions[first..]
             .iter()
+            .map(|entry| &**entry)
             .take_while(move |entry| entry.uid() == uid)
     }
 
@@ -273,7 +276,18 @@ impl ClusterMap {
         }
     }
 
-    /// Returns the number of shard group replicas that are on `node` or are moving to it.
+    /// Returns the read replicas that have caught up with `group`. A read replica of any shard group also has the
+    /// metadata and the models, so those of the first one stand in for the metadata group.
+    pub fn serving_read_replicas(&self, group: GroupId) -> &[NodeId] {
+        let group = match group {
+            METADATA_GROUP => self.groups.values().next(),
+            _ => self.groups.get(&group),
+        };
+        group.map_or(&[], |group| &group.read_replicas)
+    }
+
+    /// Returns the number of shard group replicas that are on `node` or are moving to it. For a read replica, this is
+    /// the number of groups that it serves.
     pub fn replica_count(&self, node: NodeId) -> u32 {
         let is_incoming = |group: &Group| {
             group
@@ -283,7 +297,7 @@ impl ClusterMap {
         };
         self.groups
             .values()
-            .filter(|group| group.replicas.contains(&node) || is_incoming(group))
+            .filter(|group| group.replicas.contains(&node) || group.read_replicas.contains(&node) || is_incoming(group))
             .count() as u32
     }
 
@@ -299,9 +313,15 @@ impl ClusterMap {
         })
     }
 
-    /// Returns a node's `host:port`.
+    /// Returns the shard nodes, followed by the read replicas.
+    pub fn nodes_and_read_replicas(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.values().chain(self.read_replicas.values())
+    }
+
+    /// Returns the `host:port` of a shard node or read replica.
     pub fn address(&self, node: NodeId) -> Option<&str> {
-        self.nodes.get(&node).map(|node| node.address.as_str())
+        let entry = self.nodes.get(&node).or_else(|| self.read_replicas.get(&node));
+        entry.map(|node| node.address.as_str())
     }
 
     /// Resolves an alias to its collection name. Other names are returned unchanged.
@@ -316,30 +336,8 @@ impl ClusterMap {
 
     /// Looks up a collection by UID.
     pub fn collection_by_uid(&self, uid: CollectionUid) -> Option<&Arc<Collection>> {
-        self.collections_by_uid.get(&uid.0)
+        self.catalog.collections_by_uid.get(&uid.0)
     }
-}
-
-/// Converts the entry of a deleted collection. Returns `None` if it is being purged.
-fn to_retained_collection(deleted: DeletedCollectionEntry) -> Option<RetainedCollection> {
-    if deleted.purging {
-        return None;
-    }
-    let collection = deleted.entry?.collection?;
-    let deletion = deleted.deletion?;
-    let description = DeletedCollection {
-        name: collection.name,
-        uid: collection.uid,
-        tenant: collection.tenant,
-        delete_time: deletion.time,
-        purge_time: deletion.purge_time,
-        image_count: deletion.image_count,
-        memory_bytes: deletion.memory_bytes,
-    };
-    Some(RetainedCollection {
-        description,
-        deleted_by: deletion.deleted_by,
-    })
 }
 
 /// Returns the total number of slots in the ranges.
@@ -487,17 +485,17 @@ mod tests {
         let mut metadata = metadata(&[]);
         metadata.collections.push(entry("a"));
         for (name, purging) in [("b", false), ("c", true)] {
-            metadata.deleted_collections.push(DeletedCollectionEntry {
+            metadata.deleted_collections.push(node::DeletedCollectionEntry {
                 entry: Some(entry(name)),
                 deletion: Some(Default::default()),
                 purging,
                 ..Default::default()
             });
         }
-        metadata.aliases = vec![omma_proto::v1::Alias {
+        metadata.aliases.push(omma_proto::v1::Alias {
             name: "x".into(),
             collection: "a".into(),
-        }];
+        });
         let map = ClusterMap::from_metadata(metadata).unwrap();
         assert!(map.collection("a").is_some());
         assert_eq!(

@@ -2,6 +2,7 @@
 
 pub mod coverage;
 pub mod event_poll;
+pub mod fresh_reads;
 pub mod hedge;
 pub mod read_consistency;
 pub mod replica;

@@ -39,8 +39,8 @@ impl ReadConsistency {
         self.min_applied_index(METADATA_GROUP)
     }
 
-    /// Whether only the leader can serve the read.
-    pub fn needs_leader(&self) -> bool {
+    /// Whether the read must see every acknowledged write.
+    pub fn is_linearizable(&self) -> bool {
         matches!(self.consistency, Consistency::Linearizable | Consistency::Unspecified)
     }
 }
@@ -53,7 +53,7 @@ mod tests {
     fn only_session_reads_wait_for_an_index() {
         let mut session = Session::default();
         session.record_write(2, 40);
-        for (consistency, needs_leader, index) in [
+        for (consistency, is_linearizable, index) in [
             (Consistency::Unspecified, true, 0),
             (Consistency::Linearizable, true, 0),
             (Consistency::Session, false, 40),
@@ -64,8 +64,11 @@ mod tests {
                 session: session.clone(),
             };
             assert_eq!(
-                (read_consistency.needs_leader(), read_consistency.min_applied_index(2)),
-                (needs_leader, index)
+                (
+                    read_consistency.is_linearizable(),
+                    read_consistency.min_applied_index(2)
+                ),
+                (is_linearizable, index)
             );
         }
     }

@@ -84,13 +84,7 @@ async fn race<T>(
                     hedge.record_latency(started.elapsed());
                     return Ok(response);
                 }
-                // The request itself is invalid, so other replicas would reject it too. Overload, data loss and
-                // internal errors are exceptions, because they may affect only this replica.
-                Some((_, Err(error))) if error.retry == RetryAction::Stop
-                    && !matches!(error.error.reason, Reason::Overloaded | Reason::DataLoss | Reason::Internal) =>
-                {
-                    return Err(Some(error));
-                }
+                Some((_, Err(error))) if error.is_caused_by_request() => return Err(Some(error)),
                 Some((_, Err(error))) => {
                     // `RefreshMap` means that resharding has moved the images to another group. Do not overwrite that
                     // error: the caller can succeed with a newer cluster map, even if the other replicas are down.

@@ -39,10 +39,14 @@ impl NamespaceView<'_> {
         });
     }
 
-    fn mask_attribute(self, name: &mut String) {
+    fn is_masked(self, name: &str) -> bool {
         let field = self.schema.field_by_attribute(name);
         let is_duplicate_state = name == HIDDEN_ATTRIBUTE || is_duplicate_detection_attribute(name);
-        if is_duplicate_state || field.is_some_and(FieldView::depends_on_other_images) {
+        is_duplicate_state || field.is_some_and(FieldView::depends_on_other_images)
+    }
+
+    fn mask_attribute(self, name: &mut String) {
+        if self.is_masked(name) {
             ABSENT_ATTRIBUTE.clone_into(name);
         }
     }
@@ -144,10 +148,25 @@ impl Restrict for node::CountGroupRequest {
             period: _,
             max_rarer_values: _,
             only_values: _,
+            include_schema: _,
         } = self;
         header.restrict(view);
         view.confine(filter);
         view.mask_attributes(attributes);
+    }
+}
+
+/// A request cannot mask the names that it does not mention, so they are removed from its result.
+impl Restrict for pb::AttributeSchema {
+    fn restrict(&mut self, view: NamespaceView<'_>) {
+        self.attributes.retain(|usage| !view.is_masked(&usage.attribute));
+    }
+}
+
+impl Restrict for node::GetFilePartsRequest {
+    fn restrict(&mut self, view: NamespaceView<'_>) {
+        self.header.restrict(view);
+        view.confine(&mut self.filter);
     }
 }
 

@@ -5,7 +5,7 @@ use omma_proto::v1::{self as pb, NodeState};
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{GetNodeStatusResponse, Node, RequestErasure};
 
-use super::status::fetch_node_statuses;
+use super::status::fetch_all_statuses;
 use crate::api::collections::map_upkeep;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::generic_rejection_error;
@@ -35,12 +35,10 @@ pub(crate) async fn get(context: Context, request: pb::GetErasureRequest) -> Res
         return Err(ApiError::invalid_field("erasure_id", "is not the ID of an erasure"));
     }
 
-    let collection_uid = None;
-    let statuses = fetch_node_statuses(context.cluster(), &map, collection_uid).await;
+    let statuses = fetch_all_statuses(context.cluster(), &map).await;
     // The data folder of a replaced node belongs to the new node that has taken its place.
     let nodes: Vec<_> = map
-        .nodes
-        .values()
+        .nodes_and_read_replicas()
         .filter(|node| node.state() != NodeState::Replaced)
         .map(|node| node_erasure(node, statuses.get(&node.node_id), request.erasure_id))
         .collect();

@@ -6,7 +6,7 @@ mod group;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{ClusterHealth, HealthState, NodeState};
 use omma_proto_internal::v1::Node;
@@ -48,7 +48,7 @@ fn assess_groups(map: &ClusterMap, responses: &NodeStatuses) -> Vec<GroupHealth>
         .collect()
 }
 
-/// Assesses the cluster, given the `responses` of its reachable nodes.
+/// Assesses the cluster, given the `responses` of its reachable nodes. Read replicas can only cause warnings.
 pub(super) fn assess(map: &ClusterMap, responses: &NodeStatuses) -> ClusterHealth {
     let groups = assess_groups(map, responses);
     let (missing_nodes, missing_idle_nodes): (Vec<_>, Vec<_>) = map
@@ -61,11 +61,14 @@ pub(super) fn assess(map: &ClusterMap, responses: &NodeStatuses) -> ClusterHealt
 
     let mut problems = group_problems(&groups);
     problems.extend(missing_node_problems(map, responses, missing_nodes));
-    problems.extend(node_problems(map, responses));
+    problems.extend(node_problems(map, &map.nodes, responses));
     problems.extend(model_problems(responses));
 
     let mut warnings = zone_warnings(map, &groups);
+    warnings.extend(replication_warning(map));
     warnings.extend(text_encoder_warning(responses));
+    warnings.extend(flag_warnings(responses));
+    warnings.extend(node_problems(map, &map.read_replicas, responses));
     for node in missing_idle_nodes
         .iter()
         .filter(|node| node.state() != NodeState::Replaced)
@@ -135,10 +138,10 @@ fn missing_node_problems(map: &ClusterMap, responses: &NodeStatuses, missing_nod
     problems
 }
 
-/// Describes the problems that reachable nodes report about themselves.
-fn node_problems(map: &ClusterMap, responses: &NodeStatuses) -> Vec<String> {
+/// Describes the problems that the reachable ones among `nodes` report about themselves.
+fn node_problems(map: &ClusterMap, nodes: &BTreeMap<NodeId, Node>, responses: &NodeStatuses) -> Vec<String> {
     let mut problems = Vec::new();
-    for (id, response) in responses {
+    for (id, response) in responses.iter().filter(|(id, _)| nodes.contains_key(id)) {
         let address = map.address(*id).unwrap_or_default();
         if response.is_disk_full {
             problems.push(format!("Node {address} has too little disk space for new images."));
@@ -191,6 +194,33 @@ fn zone_warnings(map: &ClusterMap, groups: &[GroupHealth]) -> Vec<String> {
         .iter()
         .map(|(zone, ids)| format!("The quorum of {} depends on zone {zone}.", format_groups(ids)))
         .collect()
+}
+
+fn replication_warning(map: &ClusterMap) -> Option<String> {
+    let factor = map.replication_factor;
+    let pending = map
+        .groups
+        .values()
+        .filter(|group| group.replicas.len() != factor as usize);
+    let ids: Vec<GroupId> = pending.map(|group| group.group_id).collect();
+    (!ids.is_empty()).then(|| {
+        format!(
+            "The replication factor {factor} is yet to be reached in {}.",
+            format_groups(&ids)
+        )
+    })
+}
+
+/// Returns one message for each flag that disagrees with the cluster, which names all nodes that have it.
+fn flag_warnings(responses: &NodeStatuses) -> Vec<String> {
+    let mut addresses_by_conflict: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for node in responses.values().flat_map(|response| &response.node) {
+        for conflict in &node.flag_conflicts {
+            addresses_by_conflict.entry(conflict).or_default().push(&node.address);
+        }
+    }
+    let describe = |(conflict, addresses): (&str, Vec<&str>)| format!("On {}, {conflict}", format_list(&addresses));
+    addresses_by_conflict.into_iter().map(describe).collect()
 }
 
 /// Warns if the results of a text query depend on which node embeds the text.

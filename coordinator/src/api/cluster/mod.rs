@@ -6,6 +6,7 @@ pub(super) mod models;
 mod moves;
 pub(super) mod nodes;
 pub(super) mod recovery;
+pub(super) mod replication;
 pub(super) mod status;
 
 use omma_common::error::ApiError;
@@ -18,13 +19,14 @@ pub(crate) async fn cluster_status(
     _: pb::GetClusterStatusRequest,
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
-    let collection_uid = None; // The status is not about one particular collection.
-    let fetch = || status::fetch_node_statuses(context.cluster(), &map, collection_uid);
+    let fetch = || status::fetch_all_statuses(context.cluster(), &map);
     let responses = health::settled_statuses(&map, context.deadline.remaining(), fetch).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,
-        nodes: status::node_statuses(&map, &responses),
+        nodes: status::node_statuses(&map, &map.nodes, &responses),
+        read_replicas: status::node_statuses(&map, &map.read_replicas, &responses),
+        replication_factor: map.replication_factor,
         encoder_nodes: status::encoder_nodes(&responses),
         groups: status::group_statuses(&map, &responses),
         vector_space: map.encoder_space.clone(),

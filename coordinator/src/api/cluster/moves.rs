@@ -47,6 +47,8 @@ fn replica_move_progress(
         .min(total);
 
     let phase = match new_replica {
+        // A move without a target only removes a replica.
+        None if active_move.to_node_id == 0 => pb::MovePhase::Switching,
         None => pb::MovePhase::Waiting,
         // A replica only reports the digest of its data once it has received the whole snapshot. After that, it still
         // has to catch up with the log.

@@ -10,7 +10,9 @@ use omma_common::ids::{GroupId, NodeId};
 use omma_nodes::cluster_map::ClusterMap;
 use omma_proto::v1::{self as pb, NodeState};
 use omma_proto_internal::v1::metadata_command::Command;
-use omma_proto_internal::v1::{IdempotencyKey, MetadataRejection, RemoveNode, SetGroups, SetMovesPaused, SetNodeState};
+use omma_proto_internal::v1::{
+    IdempotencyKey, MetadataRejection, Node, RemoveNode, SetGroups, SetMovesPaused, SetNodeState,
+};
 
 use super::{moves, status};
 use crate::api::rpc::propose::{propose, refresh_cluster_map};
@@ -72,15 +74,19 @@ fn unknown_node(node: &str) -> ApiError {
 }
 
 fn node_error(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
+    let is_named = |entry: &Node| entry.address == node || entry.node_id.to_string() == node;
     let error = match rejection {
+        MetadataRejection::NodeNotFound if map.read_replicas.values().any(is_named) => {
+            return ApiError::invalid_field("node", "is a read replica, which leaves the cluster when it is stopped");
+        }
         MetadataRejection::NodeNotFound => return unknown_node(node),
         MetadataRejection::TooFewNodes => {
-            let required_node_count = map.groups.values().map(|group| group.replicas.len()).max().unwrap_or(0);
+            let required_node_count = map.replication_factor;
             let other_nodes = map.nodes.values().filter(|other| other.node_id != node_id);
             let remaining = other_nodes.filter(|other| other.state() == NodeState::Active).count();
             let message = format!(
                 "shard groups have {required_node_count} replicas, so {required_node_count} nodes are needed; \
-                 without {node} there would be {remaining}: add a node first"
+                 without {node} there would be {remaining}: add a node, or lower the replication factor first"
             );
             ApiError::new(Reason::TooFewNodes, message)
                 .with_metadata("needed", required_node_count)

@@ -25,14 +25,24 @@ const NO_LEADER: NodeId = 0;
 /// The status of each reachable node.
 pub(crate) type NodeStatuses = BTreeMap<NodeId, GetNodeStatusResponse>;
 
-/// Requests the status of all nodes concurrently. With `collection_uid`, they report the counts of that collection.
+/// Requests the status of all nodes but the read replicas. With `collection_uid`, they report that collection's counts.
 pub(crate) async fn fetch_node_statuses(
     cluster: &ClusterCache,
     map: &ClusterMap,
     collection_uid: Option<u64>,
 ) -> NodeStatuses {
+    fetch_statuses(cluster, map.nodes.values().collect(), collection_uid).await
+}
+
+/// Requests the status of all nodes and read replicas.
+pub(crate) async fn fetch_all_statuses(cluster: &ClusterCache, map: &ClusterMap) -> NodeStatuses {
+    fetch_statuses(cluster, map.nodes_and_read_replicas().collect(), None).await
+}
+
+async fn fetch_statuses(cluster: &ClusterCache, nodes: Vec<&Node>, collection_uid: Option<u64>) -> NodeStatuses {
     let deadline = Deadline::after(NODE_TIMEOUT);
-    let pending = map.nodes.iter().map(|(&id, node)| async move {
+    let pending = nodes.into_iter().map(|node| async move {
+        let id = node.node_id;
         let client = cluster.nodes.get(&node.address).ok()?;
         let response = client
             .send(deadline, GetNodeStatusRequest { collection_uid })
@@ -45,8 +55,12 @@ pub(crate) async fn fetch_node_statuses(
     join_all(pending).await.into_iter().flatten().collect()
 }
 
-/// Returns the status of every node in the map, including unreachable ones.
-pub(crate) fn node_statuses(map: &ClusterMap, responses: &NodeStatuses) -> Vec<NodeStatus> {
+/// Returns the status of each of `nodes`, including unreachable ones.
+pub(crate) fn node_statuses(
+    map: &ClusterMap,
+    nodes: &BTreeMap<NodeId, Node>,
+    responses: &NodeStatuses,
+) -> Vec<NodeStatus> {
     let node = |(&node_id, node): (&NodeId, &Node)| {
         let report = responses.get(&node_id).and_then(|response| response.node.clone());
         NodeStatus {
@@ -59,7 +73,7 @@ pub(crate) fn node_statuses(map: &ClusterMap, responses: &NodeStatuses) -> Vec<N
             ..report.unwrap_or_default()
         }
     };
-    map.nodes.iter().map(node).collect()
+    nodes.iter().map(node).collect()
 }
 
 /// Returns the encoder nodes that any shard node knows, sorted by name. They run models, but store no data.
@@ -81,26 +95,27 @@ pub(crate) fn group_statuses(map: &ClusterMap, responses: &NodeStatuses) -> Vec<
 }
 
 fn group_status(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -> GroupStatus {
+    let report = |node_id: &NodeId| {
+        let reports = &responses.get(node_id)?.replicas;
+        reports.iter().find(|replica| replica.group_id == group_id)
+    };
+    let replica_status = |node_id: &NodeId| ReplicaStatus {
+        node_id: *node_id,
+        reachable: report(node_id).is_some(),
+        ..report(node_id)
+            .and_then(|state| state.status.clone())
+            .unwrap_or_default()
+    };
+    let replicas: Vec<_> = map.replicas(group_id).iter().map(replica_status).collect();
+
     let mut term = 0;
     let mut leader_node_id = NO_LEADER;
-    let mut replicas = Vec::new();
-    for &node_id in map.replicas(group_id) {
-        let report = responses
-            .get(&node_id)
-            .and_then(|response| response.replicas.iter().find(|replica| replica.group_id == group_id));
+    for state in map.replicas(group_id).iter().filter_map(report) {
         // Replicas may disagree about the leader. Use the report with the highest Raft term.
-        if let Some(state) = report
-            && (state.term > term || (state.term == term && leader_node_id == NO_LEADER))
-        {
+        if state.term > term || (state.term == term && leader_node_id == NO_LEADER) {
             term = state.term;
             leader_node_id = state.leader_node_id;
         }
-        let status = report.and_then(|state| state.status.clone()).unwrap_or_default();
-        replicas.push(ReplicaStatus {
-            node_id,
-            reachable: report.is_some(),
-            ..status
-        });
     }
 
     GroupStatus {
@@ -111,6 +126,7 @@ fn group_status(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -
         sync_state: sync_state(&replicas) as i32,
         health: GroupHealth::new(map, responses, group_id).state().into(),
         replicas,
+        read_replicas: map.read_replicas.keys().map(replica_status).collect(),
     }
 }
 
@@ -319,7 +335,7 @@ mod tests {
         assert_eq!((group.term, group.leader_node_id, group.slot_count), (5, 2, 4096));
         assert!(group.replicas.iter().all(|replica| replica.reachable));
         let partial_responses = NodeStatuses::from([(1, response(4, 2, 10))]);
-        let nodes = node_statuses(&map(), &partial_responses);
+        let nodes = node_statuses(&map(), &map().nodes, &partial_responses);
         assert_eq!(
             nodes
                 .iter()

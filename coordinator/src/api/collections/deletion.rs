@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::{join_all, try_join_all};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
-use omma_nodes::cluster_map::map::RetainedCollection;
+use omma_nodes::cluster_map::RetainedCollection;
 use omma_nodes::cluster_map::{Collection, send_to_leader};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::metadata_command::Command;
@@ -93,7 +93,12 @@ async fn wait_for_shard_nodes(context: &Context) -> Result<(), ApiError> {
     let min_version = map.version;
     let deadline = context.deadline.capped_at(PROPAGATION_TIMEOUT);
 
-    let confirmations = map.nodes.values().map(|shard_node| async move {
+    let serving_read_replicas = map
+        .read_replicas
+        .values()
+        .filter(|node| map.replica_count(node.node_id) > 0);
+    let shard_nodes: Vec<_> = map.nodes.values().chain(serving_read_replicas).collect();
+    let confirmations = shard_nodes.into_iter().map(|shard_node| async move {
         // With this `known_version`, the response omits the metadata.
         let request = node::GetMetadataRequest {
             min_version,

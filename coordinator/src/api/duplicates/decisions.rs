@@ -2,6 +2,8 @@
 //!
 //! A hidden image stays stored, but searches show its *kept copy* instead: a visible image of the same duplicate group.
 //! A duplicate group is a set of images that are duplicates of each other. It can span several shard groups.
+//!
+//! A decision about a video or document is first stored in one frame or page, its *anchor*, and then in the others.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -10,23 +12,27 @@ use futures::future::try_join_all;
 use omma_cluster::duplicates::state;
 use omma_cluster::schema::built_in::{DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::error::ApiError;
-use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::ids::file_of;
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
 use omma_common::session::Session;
+use omma_duplicates::files::{file_group_id, insert_anchor};
 use omma_duplicates::{StoredImage, kept_copies};
-use omma_nodes::cluster_map::{ClusterMap, Collection, send_to_leader};
+use omma_nodes::cluster_map::Collection;
 use omma_nodes::scatter::read_consistency::ReadConsistency;
 use omma_proto::v1::{self as pb, Decision};
-use omma_proto_internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
+use omma_proto_internal::v1::{DuplicateChange, GroupImage};
 use omma_validate as validate;
 
-use super::member;
+use super::store::store;
+use super::{files, member};
 use crate::api::collections::namespaces;
 use crate::api::rpc::request_id::WriteId;
 use crate::context::Context;
 use crate::reads::get;
-use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
 use crate::router::{GroupReader, to_outcome_unknown};
+
+/// The number of videos or documents whose frames or pages are written concurrently.
+const CONCURRENT_FILES: usize = 8;
 
 /// The change for each image ID, with the name of the request field that listed it.
 type Changes = BTreeMap<String, (&'static str, DuplicateChange)>;
@@ -37,7 +43,7 @@ pub(crate) async fn decide(
     request: Arc<pb::DecideDuplicatesRequest>,
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
     let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
-    let changes = parse_changes(&request)?;
+    let mut changes = parse_changes(&request)?;
     context.check_not_restoring(&collection).await?;
     let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
 
@@ -48,9 +54,10 @@ pub(crate) async fn decide(
         collection,
         read_consistency: &ReadConsistency::linearizable(),
     };
-    let ids: Vec<_> = changes.keys().cloned().collect();
-    let images = get::images(reader, &ids, &[DUPLICATES]).await?;
-    let affected_groups = check_changes(collection, &changes, images)?;
+    let images = read_images(reader, &mut changes).await?;
+    let affected_groups = check_changes(collection, &changes, &images)?;
+    let anchors = select_anchors(&changes, images)?;
+    let mut anchor_ids: BTreeSet<_> = anchors.iter().map(|anchor| anchor.id.clone()).collect();
 
     let mut all_changes = BTreeMap::new();
     for (id, (_, change)) in &changes {
@@ -63,18 +70,29 @@ pub(crate) async fn decide(
         );
     }
     // Choose a kept copy for each image that is being hidden. `all_changes` moves to a blocking thread and back.
-    for group in member::read_groups(reader, &affected_groups, &[FILE_ATTRIBUTES])
-        .await?
-        .into_values()
-    {
+    let mut groups = member::read_groups(reader, &affected_groups, &[FILE_ATTRIBUTES]).await?;
+    for group_id in &affected_groups {
+        let is_in_group = |anchor: &&StoredImage| file_group_id(&anchor.duplicate_state) == Some(group_id);
+        let group_anchors: Vec<_> = anchors.iter().filter(is_in_group).cloned().collect();
+        let group = groups.remove(group_id).unwrap_or_default();
+        // The other files of the group may get a new kept copy, which their leads then pass on.
+        if !group_anchors.is_empty() {
+            let leads = group.iter().filter(|lead| !changes.contains_key(&lead.id));
+            anchor_ids.extend(leads.map(|lead| lead.id.clone()));
+        }
         let no_kept_copy = |id| {
             ApiError::invalid_field(
                 "hide",
                 format!("leaves no visible copy of {id:?}: keep one of its group"),
             )
         };
-        let assign =
-            move |members: &[StoredImage]| kept_copies::assign(members, &mut all_changes).map(|()| all_changes);
+        let assign = move |members: &[StoredImage]| {
+            let mut members = members.to_vec();
+            for anchor in group_anchors {
+                insert_anchor(&mut members, anchor);
+            }
+            kept_copies::assign(&members, &mut all_changes).map(|()| all_changes)
+        };
         all_changes = member::with_decoded_members(context, group, assign)
             .await?
             .map_err(no_kept_copy)?;
@@ -92,6 +110,18 @@ pub(crate) async fn decide(
     let mut log_indexes = store(reader, &implied_write_id, &implied_changes).await?;
     log_indexes.extend(store(reader, write_id, &requested_changes).await?);
 
+    let stored_changes = requested_changes.iter().chain(&implied_changes);
+    let anchor_changes: Vec<_> = stored_changes
+        .filter(|change| anchor_ids.contains(&change.id))
+        .collect();
+    for batch in anchor_changes.chunks(CONCURRENT_FILES) {
+        let writes: Vec<_> = batch
+            .iter()
+            .map(|change| files::spread(reader, &request.collection, change))
+            .collect();
+        log_indexes.extend(try_join_all(writes).await.map_err(to_outcome_unknown)?.concat());
+    }
+
     let mut session = Session::default();
     for (group, index) in log_indexes {
         session.record_write(group, index);
@@ -101,39 +131,45 @@ pub(crate) async fn decide(
     })
 }
 
-/// Writes `changes` to their shard groups. Returns the entries for the session token, with which the client can read
-/// its own writes: the applied log index of each shard group, and the cluster map's epoch (version), which the token
-/// stores under the ID of the metadata group.
-async fn store(
-    reader: GroupReader<'_>,
-    write_id: &WriteId,
-    changes: &[DuplicateChange],
-) -> Result<Vec<(GroupId, u64)>, ApiError> {
-    let GroupReader {
-        context, collection, ..
-    } = reader;
-    let send = |map: Arc<ClusterMap>| async move {
-        let writes = partition_by_group(&map, changes.to_vec(), |change| &change.id)
-            .into_iter()
-            .map(|(group, changes)| async move {
-                let header = Some(write_id.request_header(collection, group));
-                let request_id = write_id.request_id.clone();
-                let request = ChangeDuplicatesRequest {
-                    header,
-                    changes,
-                    request_id,
-                };
-                let response = send_to_leader(context.cluster(), group, context.deadline, request).await?;
-                Ok::<_, ApiError>((group, response.applied_index))
-            });
-        let mut log_indexes = try_join_all(writes).await?;
-        log_indexes.push((METADATA_GROUP, map.epoch));
-        Ok(log_indexes)
-    };
-    // If one group fails, others may still have applied their changes, so report the outcome as unknown.
-    retry_if_moved(context, ANY_EPOCH, send)
-        .await
-        .map_err(to_outcome_unknown)
+/// Reads the images that `changes` names. Replaces the ID of a video or document by that of one of its parts.
+async fn read_images(reader: GroupReader<'_>, changes: &mut Changes) -> Result<HashMap<String, GroupImage>, ApiError> {
+    let ids: Vec<_> = changes.keys().cloned().collect();
+    let images = get::images(reader, &ids, &[DUPLICATES]).await?;
+    let mut images: HashMap<_, _> = images.into_iter().map(|image| (image.id.clone(), image)).collect();
+
+    let files: Vec<_> = changes.extract_if(.., |id, _| !images.contains_key(id)).collect();
+    for (file, change) in files {
+        let part = files::any_part(reader, &file).await?;
+        if let Some((field, _)) = changes.insert(part.id.clone(), change) {
+            return Err(named_twice(field, &file));
+        }
+        images.insert(part.id.clone(), part);
+    }
+    Ok(images)
+}
+
+/// Returns one of `images` for each video or document. An image without a group may be a part of a separated file.
+fn select_anchors(changes: &Changes, mut images: HashMap<String, GroupImage>) -> Result<Vec<StoredImage>, ApiError> {
+    let mut fields_by_file = HashMap::new();
+    let mut anchors = Vec::new();
+    for (id, (field, _)) in changes {
+        let Some(image) = images.remove(id).map(StoredImage::decode) else {
+            continue;
+        };
+        if image.group_id().is_some() && file_group_id(&image.duplicate_state).is_none() {
+            continue;
+        }
+        match fields_by_file.insert(file_of(id), *field) {
+            None => anchors.push(image),
+            Some(other_field) if other_field != *field => return Err(named_twice(field, file_of(id))),
+            Some(_) => {}
+        }
+    }
+    Ok(anchors)
+}
+
+fn named_twice(field: &str, id: &str) -> ApiError {
+    ApiError::invalid_field(field, format!("has {id:?}, which the request names twice"))
 }
 
 fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
@@ -188,10 +224,7 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
         for id in ids {
             validate::image_id(field, id)?;
             if changes.insert(id.clone(), (field, change.clone())).is_some() {
-                return Err(ApiError::invalid_field(
-                    field,
-                    format!("has {id:?}, which the request names twice"),
-                ));
+                return Err(named_twice(field, id));
             }
         }
     }
@@ -224,13 +257,11 @@ fn separation_key(ids: &[String]) -> String {
 fn check_changes(
     collection: &Collection,
     changes: &Changes,
-    images: Vec<GroupImage>,
+    images: &HashMap<String, GroupImage>,
 ) -> Result<BTreeSet<String>, ApiError> {
-    let members: HashMap<_, _> = images.into_iter().map(|image| (image.id.clone(), image)).collect();
-
     let mut affected_groups = BTreeSet::new();
     for (id, (field, change)) in changes {
-        let image = members.get(id).ok_or_else(|| get::not_found(id))?;
+        let image = images.get(id).ok_or_else(|| get::not_found(id))?;
         let group_id = member::valid_group_id(collection, image);
         if change.decision() != Decision::Unspecified && group_id.is_none() {
             return Err(ApiError::invalid_field(
@@ -245,7 +276,7 @@ fn check_changes(
         if change.decision() == Decision::Hidden
             && let Some(group_id) = group_id
         {
-            affected_groups.insert(group_id);
+            affected_groups.insert(file_group_id(&state::read(&image.values)).cloned().unwrap_or(group_id));
         }
     }
     Ok(affected_groups)

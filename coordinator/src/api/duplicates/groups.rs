@@ -6,24 +6,24 @@
 use std::sync::Arc;
 
 use omma_cluster::duplicates::relation::is_copy;
-use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE, MEMBER_KINDS_ATTRIBUTE, kind_name};
+use omma_cluster::duplicates::state::{MEMBER_KINDS_ATTRIBUTE, kind_name};
 use omma_cluster::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::error::ApiError;
-use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
+use omma_common::filter::{all_of, is_in, not};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_duplicates::{StoredImage, build_group, is_implied_by_first_page};
 use omma_nodes::cluster_map::Collection;
 use omma_nodes::scatter::read_consistency::ReadConsistency;
-use omma_proto::attributes::{integer, string};
+use omma_proto::attributes::string;
 use omma_proto::v1::{self as pb, DuplicateKind};
 use omma_proto_internal::v1::Origin;
 use prost::Message;
 
+use super::counts::{GROUP_KINDS, count_by_kind, follows_lead};
 use super::{member, page_size};
 use crate::api::collections::namespaces;
 use crate::context::Context;
-use crate::reads::count::count;
 use crate::reads::list::{self, Page};
 use crate::reads::pages;
 use crate::router::GroupReader;
@@ -31,14 +31,6 @@ use crate::router::GroupReader;
 /// The number of groups on a page.
 const DEFAULT_PAGE_SIZE: i32 = 100;
 const MAX_PAGE_SIZE: i32 = 200;
-
-/// The kinds of duplicates that can occur in a group.
-const GROUP_KINDS: [DuplicateKind; 4] = [
-    DuplicateKind::Identical,
-    DuplicateKind::SameImage,
-    DuplicateKind::PartOf,
-    DuplicateKind::SimilarShot,
-];
 
 pub(crate) async fn list(
     context: Context,
@@ -66,15 +58,15 @@ pub(crate) async fn list(
     let collection = namespaces::detect(&context, &collection).await?.unwrap_or(collection);
 
     // Only representatives have `MEMBER_KINDS_ATTRIBUTE`, which lists the kinds of duplicates in their group.
+    let kinds = GROUP_KINDS.into_iter().filter(|kind| is_requested(*kind));
+    let has_kind = is_in(MEMBER_KINDS_ATTRIBUTE, kinds.map(|kind| string(kind_name(kind))));
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
-        filter: Some(is_in(
-            MEMBER_KINDS_ATTRIBUTE,
-            GROUP_KINDS
-                .into_iter()
-                .filter(|kind| is_requested(*kind))
-                .map(|kind| string(kind_name(kind))),
-        )),
+        filter: Some(if request.include_parts {
+            has_kind
+        } else {
+            all_of([has_kind, not(follows_lead())])
+        }),
         page_size: page_size(request.page_size, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?,
         page_token: request.page_token.clone(),
         ..Default::default()
@@ -99,8 +91,6 @@ pub(crate) async fn list(
         .collect();
     let members = member::read_groups(reader, &ids, &verdict_fields(&collection)).await?;
 
-    // Identical documents or videos form one group for each page or frame. Only the group of the first page is listed,
-    // unless the request sets `include_parts`.
     let should_list = |group: &pb::DuplicateGroup| {
         group
             .images
@@ -163,42 +153,4 @@ fn verdict_fields(collection: &Collection) -> Vec<FieldId> {
         .into_iter()
         .chain(supplied_fields)
         .collect()
-}
-
-/// Counts the duplicates of each kind in the collection, and how many of them users have hidden from searches.
-async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
-    let attributes = [KIND_ATTRIBUTE.to_owned()];
-    // An identical video or document counts once, not once for each frame or page.
-    let later_pages = all_of([
-        greater_than("page", integer(1)),
-        equals(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical))),
-    ]);
-    let filter_for = |attribute| all_of([exists(attribute), not(later_pages.clone())]);
-    let all_counts = count(
-        reader,
-        Some(&filter_for(KIND_ATTRIBUTE)),
-        &attributes,
-        GROUP_KINDS.len(),
-    )
-    .await?;
-    let hidden_counts = count(
-        reader,
-        Some(&filter_for(HIDDEN_ATTRIBUTE)),
-        &attributes,
-        GROUP_KINDS.len(),
-    )
-    .await?;
-
-    let count_for = |response: &pb::CountImagesResponse, kind| {
-        let mut values = response.attributes.iter().flat_map(|counts| &counts.values);
-        values
-            .find(|count| count.value == Some(string(kind_name(kind))))
-            .map_or(0, |count| count.image_count)
-    };
-    let count = |kind: DuplicateKind| pb::DuplicateKindCount {
-        kind: kind.into(),
-        image_count: count_for(&all_counts, kind),
-        hidden_count: count_for(&hidden_counts, kind),
-    };
-    Ok(GROUP_KINDS.map(count).into())
 }

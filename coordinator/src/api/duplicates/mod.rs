@@ -2,10 +2,13 @@
 //! the user's decisions to keep or hide images (module `decisions`), and find the duplicates of individual images
 //! (module `lookup`). The shard nodes do the comparisons.
 
+mod counts;
 mod decisions;
+mod files;
 mod groups;
 mod lookup;
 mod member;
+mod store;
 
 use std::sync::Arc;
 use std::time::SystemTime;

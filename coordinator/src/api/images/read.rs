@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use omma_cluster::file_parts::without_condition;
 use omma_cluster::schema::image::ImageSelection;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_COUNTED_ATTRIBUTES, MAX_PAGE_BYTES};
@@ -15,7 +16,7 @@ use omma_validate as validate;
 use omma_validate::filter;
 
 use crate::context::Context;
-use crate::reads::count::count_by_period;
+use crate::reads::count::{count_by_period, list_attributes};
 use crate::reads::list::{self, Page};
 use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
@@ -158,7 +159,7 @@ pub(crate) async fn count_images(
     request: Arc<pb::CountImagesRequest>,
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let read_consistency = validate::read_consistency(request.consistency, &request.session_tokens)?;
-    let filter = filter::validate("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
+    let filter = filter::validate_for_listing("filter", request.filter.as_ref(), &collection.entry.attribute_types)?;
     let attribute_count = request.attributes.len();
     validate::check_entry_count(
         "attributes",
@@ -189,11 +190,16 @@ pub(crate) async fn count_images(
         ApiError::invalid_field("period", format!("is {}, which this server does not know", unknown.0))
     })?;
     let mut counts = count_by_period(reader, filter.as_ref(), &request.attributes, period, max_values).await?;
+    if request.include_schema {
+        counts.schema = Some(Box::pin(list_attributes(reader, filter.clone())).await?);
+    }
+    let value_bytes = MAX_PAGE_BYTES.saturating_sub(counts.schema.as_ref().map_or(0, prost::Message::encoded_len));
     for attribute in &mut counts.attributes {
-        attribute.truncated |= pages::truncate_to_fit(&mut attribute.values, MAX_PAGE_BYTES / attribute_count);
+        attribute.truncated |= pages::truncate_to_fit(&mut attribute.values, value_bytes / attribute_count);
     }
 
     // If nothing matches, report likely causes: attributes that no image has, or whose values have another type.
+    let filter = filter.map(without_condition);
     let filter_without_matches = if counts.image_count == 0 { filter.as_ref() } else { None };
     let hints = unknown_attributes::find_hints(reader, filter_without_matches.as_slice()).await;
     Ok(pb::CountImagesResponse {

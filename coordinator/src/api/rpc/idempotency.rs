@@ -51,7 +51,7 @@ impl_idempotent_request! {
     DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
     CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
     SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest EraseDeletedDataRequest
-    FinishRestoreRequest
+    FinishRestoreRequest SetReplicationFactorRequest
 }
 
 /// Turns `request` into a call with `bind`. If the request has an ID, the call returns the saved response, or otherwise

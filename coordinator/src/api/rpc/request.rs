@@ -83,6 +83,7 @@ small_requests_without_details! {
 // Writes
 small_requests_without_details! {
     RestoreCollectionRequest FinishRestoreRequest PauseMovesRequest ResumeMovesRequest SetGroupCountRequest
+    SetReplicationFactorRequest
     EraseDeletedDataRequest CreateCollectionRequest UpdateCollectionRequest PurgeCollectionRequest AddFieldRequest
     LearnProjectionRequest DeleteAliasRequest FindDuplicatesRequest UploadModelFileRequest
 }

@@ -130,6 +130,7 @@ unredacted_responses! {
 unredacted_responses! {
     RestoreCollectionResponse RestoreImagesResponse FinishRestoreResponse DrainNodeResponse UndrainNodeResponse
     RemoveNodeResponse PauseMovesResponse ResumeMovesResponse SetGroupCountResponse RecoverClusterResponse
+    SetReplicationFactorResponse
     EraseDeletedDataResponse CreateCollectionResponse UndeleteCollectionResponse PurgeCollectionResponse
     UpdateCollectionResponse DropFieldResponse LearnProjectionResponse SetAliasResponse DeleteAliasResponse
     DecideDuplicatesResponse PauseJobResponse ResumeJobResponse CancelJobResponse UploadModelFileResponse

@@ -2,9 +2,8 @@
 //! image has matched the subscription's stored query or, in a *change feed*, no longer does. A response sets `missed`
 //! if some events expired before the client read them.
 
-mod appearances;
 mod attributes;
-mod page;
+mod renames;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use omma_common::retry::Backoff;
+use omma_events::page;
 use omma_nodes::cluster_map::{ClusterMap, Collection};
 use omma_proto::v1 as pb;
 use omma_proto_internal::v1::{EventCursor, ListGroupEventsRequest, SubscriptionKey};
@@ -41,7 +41,7 @@ use crate::search;
 /// The longest time that a long poll may wait for events.
 const MAX_WAIT: Duration = Duration::from_secs(20);
 /// The longest time that a request spends skipping video frames that continue an appearance (a run of matching frames
-/// that is reported as one event). See [`appearances`].
+/// that is reported as one event).
 const MAX_SKIP_TIME: Duration = Duration::from_secs(2);
 /// The number of events to read at a time while skipping.
 const SKIP_BATCH_SIZE: usize = 1000;
@@ -149,6 +149,7 @@ async fn read_page(
     let skip_deadline = Deadline::after(MAX_SKIP_TIME.min(context.deadline.remaining() / 2));
 
     let is_feed = manage::is_feed(entry);
+    let is_once_per_file = manage::is_once_per_file(entry);
     let mut map = map.clone();
     loop {
         let after = start_cursor(&map, collection, &request.subscription, &start)?;
@@ -165,7 +166,13 @@ async fn read_page(
             batch_context.reserve_memory_for(response)?;
         }
 
-        let (page, next_cursor) = page::merge(&start, after, responses, settings);
+        let (
+            page::Page {
+                response: mut page,
+                contents,
+            },
+            next_cursor,
+        ) = page::merge(&start, after, responses, settings);
         // The groups are read at slightly different times. If a slot moved in between, its new group may have returned
         // an event whose predecessor reached the old group too late for this page.
         if is_feed && (!page.events.is_empty() || matches!(start, page::StartPosition::Now)) {
@@ -176,6 +183,9 @@ async fn read_page(
             }
         }
         if !page.has_more || page.missed || skip_deadline.has_passed() {
+            if is_once_per_file {
+                Box::pin(renames::follow(context, collection, &mut page.events, &contents)).await?;
+            }
             context.reserve_memory_for(&page)?;
             return Ok((page, next_cursor));
         }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::try_join_all;
-use omma_cluster::duplicates::state::{HIDDEN_ATTRIBUTE, is_duplicate_detection_attribute};
 use omma_cluster::uid::HasUid;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::decode;
@@ -35,6 +34,7 @@ use crate::context::Context;
 use crate::reads::pages;
 use crate::router::GroupReader;
 use crate::router::moves::{ANY_EPOCH, retry_if_moved};
+use crate::search::relevance;
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 const RETENTION_RANGE_SECONDS: RangeInclusive<i64> = 1..=MAX_RETENTION_SECONDS;
@@ -75,6 +75,7 @@ pub(crate) async fn create(
             text: subscription.text,
             image_id: subscription.image_id,
             filter: subscription.filter,
+            min_relevance: subscription.min_relevance,
             ..original
         };
     }
@@ -98,12 +99,25 @@ pub(crate) fn is_feed(entry: &SubscriptionEntry) -> bool {
         .is_some_and(|subscription| subscription.report_removals)
 }
 
-/// Fails if a shard node may run a version that would ignore the removals or the keywords of one of `entries`.
+pub(super) fn is_once_per_file(entry: &SubscriptionEntry) -> bool {
+    entry
+        .subscription
+        .as_ref()
+        .is_some_and(|subscription| subscription.once_per_file)
+}
+
+/// Fails if a shard node may run a version that would ignore a part of one of `entries`.
 pub(crate) async fn check_supported(context: &Context, entries: &[SubscriptionEntry]) -> Result<(), ApiError> {
     let feature = if entries.iter().any(is_feed) {
         "a subscription that reports removals"
     } else if entries.iter().any(|entry| !entry.keywords.is_empty()) {
         "a subscription with keywords"
+    } else if entries.iter().any(is_once_per_file) {
+        "a subscription that reports each file once"
+    } else if (entries.iter().flat_map(|entry| &entry.subscription))
+        .any(|subscription| subscription.parse_dates || subscription.parse_negations || subscription.r#box.is_some())
+    {
+        "a subscription with a date, a negation or a box"
     } else {
         return Ok(());
     };
@@ -135,9 +149,13 @@ async fn build_entry(
             "must be from 0 seconds to 1 day",
         ));
     }
-    if request.appearance_gap.is_some() && request.report_removals {
+    if request.report_removals && (request.appearance_gap.is_some() || request.once_per_file) {
         return Err(ApiError::invalid_field(
-            "appearance_gap",
+            if request.once_per_file {
+                "once_per_file"
+            } else {
+                "appearance_gap"
+            },
             "skips events, so it cannot be combined with report_removals: leave it out",
         ));
     }
@@ -159,23 +177,7 @@ async fn build_entry(
         MAX_PARSED_FILTER_BYTES,
     )?;
 
-    // An image is matched while it is upserted. The filter therefore cannot use the results of duplicate detection,
-    // such as whether the image is hidden as a duplicate, or fields that are computed in the background.
-    let is_computed_later = |name: &str| {
-        let field = collection.schema().field_by_attribute(name);
-        name == HIDDEN_ATTRIBUTE
-            || is_duplicate_detection_attribute(name)
-            || field.is_some_and(|field| field.is_background())
-    };
-    if let Some(name) = client_filter
-        .as_ref()
-        .and_then(|filter| filter::find_attribute(filter, is_computed_later))
-    {
-        return Err(ApiError::invalid_field(
-            "filter",
-            format!("has {name}, which is computed after an image is stored: leave it out"),
-        ));
-    }
+    validate::subscription::filter("filter", client_filter.as_ref(), collection.schema())?;
 
     let entry = match &client_filter {
         _ if query.target.is_some() => similarity::build_entry(reader, &query).await?,
@@ -198,6 +200,7 @@ async fn build_entry(
         retention: Some(prost_types::Duration { seconds, nanos: 0 }),
         appearance_gap: request.appearance_gap,
         report_removals: request.report_removals,
+        once_per_file: request.once_per_file,
         create_time: Some(SystemTime::now().into()),
         ..entry.subscription.unwrap_or_default()
     };
@@ -222,6 +225,7 @@ fn to_public(entry: &SubscriptionEntry) -> pb::Subscription {
     let subscription = entry.subscription.clone().unwrap_or_default();
     pb::Subscription {
         filter: subscription.filter.or_else(|| decode(&entry.original_filter)),
+        min_relevance: entry.scale.map(|scale| relevance(scale, subscription.min_score)),
         ..subscription
     }
 }

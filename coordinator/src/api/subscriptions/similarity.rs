@@ -2,7 +2,6 @@
 
 use omma_cluster::plan::find_keyword_retriever;
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::all_of;
 use omma_common::limits::MAX_WORDS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
@@ -24,40 +23,13 @@ const QUERY_PATH: &str = "query";
 /// Builds the parts of an entry that define its similarity test: the field, embedding, keywords, threshold and
 /// filter.
 pub(super) async fn build_entry(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
-    let collection = reader.collection;
-    // A minimum score is a similarity. Shard nodes of the first release would ignore the keywords, and match nothing.
-    let may_use_keywords = query.min_score.is_none() && reader.context.cluster().map().await?.is_upgraded();
-    let plan = search::plan_subscription(reader, QUERY_PATH, query, may_use_keywords)
+    let plan = search::plan_subscription(reader, QUERY_PATH, query)
         .await
         .map_err(translate_query_error)?;
-    if let Some(word) = plan.unknown_words.first().filter(|_| !plan.has_complete_text) {
-        let advice = "in a subscription, match names and text with a filter such as keywords has words '…'";
-        return Err(ApiError::invalid_field(
-            "text",
-            format!("has a word that the model does not know: {word:.40?}; {advice}"),
-        ));
-    }
+    let no_field_error = || ApiError::new(Reason::Internal, "the plan of a subscription has no vector field");
+    let (signal, Knn { field_id, embedding }) = plan.vector_signals().next().ok_or_else(no_field_error)?;
+    let field = reader.collection.schema().get(*field_id).ok_or_else(no_field_error)?;
 
-    // A vector signal is the part of a search plan that scores images by their similarity to an embedding. The plan has
-    // none if the text only names colors, because the planner turns colors into an attribute condition.
-    let only_colors_error = || {
-        ApiError::invalid_field(
-            "text",
-            "contains nothing but colors: also describe an object or a scene",
-        )
-    };
-    let (signal, Knn { field_id, embedding }) = plan.vector_signals().next().ok_or_else(only_colors_error)?;
-    let field = collection.schema().get(*field_id).ok_or_else(only_colors_error)?;
-    if field.is_background() {
-        let problem = format!(
-            "is {:?}, which is computed after an image is stored: choose another field",
-            field.name
-        );
-        return Err(ApiError::invalid_field("field", problem));
-    }
-
-    // A search can confirm hits by aligning them with the query image (geometric verification). Subscriptions skip
-    // that step, so use the minimum score for unverified hits.
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let bonus = plan.query.fusion.as_ref().and_then(|fusion| fusion.bonus);
     let keyword_weight = bonus.map_or(0.0, |bonus| bonus.weight);
@@ -65,19 +37,21 @@ pub(super) async fn build_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
     let min_score = min_score.clamp(-1.0, 1.0 + keyword_weight);
     let keywords = find_keyword_retriever(&plan.query).map(|(_, keywords)| keywords.encode_to_vec());
     let keywords = keywords.unwrap_or_default();
-    validate::bytes_at_most("text", keywords.len(), "bytes of words and synonyms", MAX_KEYWORD_BYTES)?;
-    // In a search, colors in the text only favor matching images. In a subscription, they become part of the filter.
-    let filter = plan
-        .query
-        .filter
-        .iter()
-        .chain(plan.soft_constraint())
-        .cloned()
-        .reduce(|a, b| all_of([a, b]));
+    let excluded_keywords = plan.query.excluded_keywords.as_ref().map(Message::encode_to_vec);
+    let excluded_keywords = excluded_keywords.unwrap_or_default();
+    let bytes = keywords.len() + excluded_keywords.len();
+    validate::bytes_at_most("text", bytes, "bytes of words and synonyms", MAX_KEYWORD_BYTES)?;
+
+    let parsed_query = plan.parsed_query.clone().unwrap_or_default();
+    // The box is only for display, so it need not wait for the nodes that would drop it.
+    let is_upgraded = reader.context.cluster().map().await?.is_upgraded();
     Ok(SubscriptionEntry {
         subscription: Some(pb::Subscription {
             field: field.name.clone(),
             min_score,
+            r#box: query.r#box.filter(|_| is_upgraded),
+            parse_dates: !parsed_query.date.is_empty(),
+            parse_negations: !parsed_query.negation.is_empty(),
             ..Default::default()
         }),
         field_id: field.id,
@@ -86,7 +60,8 @@ pub(super) async fn build_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
         scale: plan.scale,
         keywords: keywords.into(),
         keyword_weight,
-        filter: filter.unwrap_or_default().encode_to_vec().into(),
+        excluded_keywords: excluded_keywords.into(),
+        filter: plan.query.filter.clone().unwrap_or_default().encode_to_vec().into(),
         ..Default::default()
     })
 }
@@ -97,12 +72,13 @@ pub(super) fn has_valid_keywords(entry: &SubscriptionEntry) -> bool {
         let mut phrases = query
             .terms
             .iter()
-            .flat_map(|term| term.alternatives.iter().chain([&term.text]));
+            .flat_map(|term| term.alternatives.iter().chain(&term.exceptions).chain([&term.text]));
         query.terms.len() <= MAX_WORDS && phrases.all(|phrase| phrase.split(' ').all(|token| !token.is_empty()))
     };
-    entry.keywords.len() <= MAX_KEYWORD_BYTES
+    entry.keywords.len() + entry.excluded_keywords.len() <= MAX_KEYWORD_BYTES
         && entry.keyword_weight.is_finite()
         && KeywordQuery::decode(&entry.keywords[..]).is_ok_and(is_valid)
+        && KeywordQuery::decode(&entry.excluded_keywords[..]).is_ok_and(is_valid)
 }
 
 /// Converts a request into the equivalent search query.
@@ -165,6 +141,9 @@ pub(super) fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Qu
         filter,
         min_score,
         min_relevance,
+        parse_dates: request.parse_dates,
+        parse_negations: request.parse_negations,
+        as_subscription: true,
         ..Default::default()
     })
 }

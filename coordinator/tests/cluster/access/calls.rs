@@ -237,6 +237,11 @@ impl Caller<'_> {
                 .set_group_count(pb::SetGroupCountRequest::default())
                 .await
                 .map(drop),
+            // So is a replication factor of zero.
+            "SetReplicationFactor" => cluster
+                .set_replication_factor(pb::SetReplicationFactorRequest::default())
+                .await
+                .map(drop),
             "BeginBackup" => {
                 let request = pb::BeginBackupRequest {
                     collection: name(),

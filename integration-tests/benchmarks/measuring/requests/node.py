@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from ..cluster import IDLE_CPU_SHARE, IDLE_TIMEOUT, Server, free_port, run
+from ..cluster import Server, free_port, run
 from . import processes
 from .inputs.photos import shuffled_photos
 from .inputs.texts import unique_queries
@@ -21,7 +21,6 @@ from .settings import MODEL, Release, Settings
 # Loading a model or a large index takes minutes on a busy machine.
 START_SECONDS = 900
 STOP_SECONDS = 300
-IDLE_CHECKS = 10
 
 
 def download_model(settings: Settings) -> Path:
@@ -68,17 +67,7 @@ class Node:
 
     def wait_until_idle(self, seconds: float) -> None:
         """Waits until the server has used almost no CPU time for `seconds`."""
-        deadline = time.monotonic() + IDLE_TIMEOUT
-        while time.monotonic() < deadline:
-            before = self.cpu_seconds()
-            # On a busy machine, a thread with a low priority gets little CPU time, but it stays runnable.
-            starved_threads = processes.list_runnable_threads(self.process.pid)
-            for _ in range(IDLE_CHECKS):
-                time.sleep(seconds / IDLE_CHECKS)
-                starved_threads &= processes.list_runnable_threads(self.process.pid)
-            if not starved_threads and self.cpu_seconds() - before < IDLE_CPU_SHARE * seconds:
-                return
-        sys.exit(f"{self.name} is still busy after {IDLE_TIMEOUT} s")
+        processes.wait_until_idle(self.process.pid, seconds)
 
     def cpu_seconds(self) -> float:
         return processes.cpu_seconds(self.process.pid)

@@ -3,15 +3,17 @@
 import contextlib
 import ctypes
 import os
+import sys
 import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from ..cluster import read_proc_value
+from ..cluster import IDLE_CPU_SHARE, IDLE_TIMEOUT, read_proc_value
 
 LIBC = ctypes.CDLL(None)
 MIB = 1 << 20
+IDLE_CHECKS = 10
 
 
 class Memory(NamedTuple):
@@ -59,6 +61,21 @@ def children_cpu_seconds(pid: int) -> float:
 def cpu_seconds(pid: int) -> float:
     """Returns the CPU time of a process and its descendants."""
     return own_cpu_seconds(pid) + children_cpu_seconds(pid)
+
+
+def wait_until_idle(pid: int, seconds: float) -> None:
+    """Waits until a process has used almost no CPU time for `seconds`."""
+    deadline = time.monotonic() + IDLE_TIMEOUT
+    while time.monotonic() < deadline:
+        before = cpu_seconds(pid)
+        # On a busy machine, a thread with a low priority gets little CPU time, but it stays runnable.
+        starved_threads = list_runnable_threads(pid)
+        for _ in range(IDLE_CHECKS):
+            time.sleep(seconds / IDLE_CHECKS)
+            starved_threads &= list_runnable_threads(pid)
+        if not starved_threads and cpu_seconds(pid) - before < IDLE_CPU_SHARE * seconds:
+            return
+    sys.exit(f"the process {pid} is still busy after {IDLE_TIMEOUT} s")
 
 
 def read_memory(pid: int) -> Memory:

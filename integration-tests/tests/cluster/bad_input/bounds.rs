@@ -109,6 +109,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         ("ids", Value::List(vec![text("a")])),
         ("node", text("nobody:1")),
         ("group_count", Value::U32(1)),
+        ("replication_factor", Value::U32(1)),
     ];
 
     // Compare types as well as names, because `BackupMetadata.collection` is a message.

@@ -8,7 +8,9 @@ use omma_client::query::MIN_MATCH_RELEVANCE;
 use omma_client::{Omma, filter, image_from_embedding, query};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
-use omma_proto::v1::{CreateSubscriptionRequest, EmbedInput, ListEventsRequest, NewImage, OrderBy, Query};
+use omma_proto::v1::{
+    AttributeUpdate, CreateSubscriptionRequest, EmbedInput, ListEventsRequest, NewImage, OrderBy, Query,
+};
 use rand::rngs::StdRng;
 use serde_json::json;
 
@@ -166,6 +168,69 @@ async fn in_a_catalog_a_subscription_reports_the_matches_of_the_same_search() ->
         Ok(())
     })
     .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_has_exactly_the_images_that_its_subscription_reports() -> Result<()> {
+    const TEXTS: [&str; 5] = [
+        "jacket",
+        "red jacket",
+        "jacket without shorts",
+        "jacket but not red",
+        "shorts",
+    ];
+    let cluster = Cluster::shared().await?;
+    let has_title: fn(usize) -> bool = |_| true;
+    for (shop, has_title) in [("previewed-shop", has_title), ("previewed-album", |photo| photo == 0)] {
+        let omma = create_shop(&cluster, shop, has_title, &mut generator(seed("matches"), 4)).await?;
+        let mut previews = Vec::new();
+        for (number, text) in TEXTS.into_iter().enumerate() {
+            let request = CreateSubscriptionRequest {
+                collection: shop.to_owned(),
+                subscription: format!("alert{number}"),
+                text: text.to_owned(),
+                min_relevance: Some(0.3),
+                parse_negations: true,
+                ..CreateSubscriptionRequest::default()
+            };
+            let subscription = omma.create_subscription(request).await?;
+            assert!((subscription.min_relevance() - 0.3).abs() < 1e-3, "{subscription:?}");
+            let preview = Query {
+                min_relevance: Some(0.3),
+                parse_negations: true,
+                as_subscription: true,
+                ..query::text(text, 100)
+            };
+            previews.push((subscription.name, found_ids(&omma, shop, preview).await?));
+        }
+        // The first photo has the title "red jacket".
+        ensure!(previews[0].1.contains("00"), "{previews:?}");
+        ensure!(
+            !previews[3].1.is_empty() && !previews[3].1.contains("00"),
+            "{previews:?}"
+        );
+
+        // A change of each image has it matched against the subscriptions.
+        let updates = first_ids(2 * COLORS.len() * PHOTOS)
+            .into_iter()
+            .map(|id| AttributeUpdate {
+                id,
+                set: [("seen".to_owned(), integer(1))].into(),
+                ..AttributeUpdate::default()
+            });
+        omma.update_attributes(shop, updates.collect()).await?;
+        for (subscription, previewed_ids) in previews {
+            let request = ListEventsRequest {
+                collection: shop.to_owned(),
+                subscription: subscription.clone(),
+                ..ListEventsRequest::default()
+            };
+            let events = omma.list_events(request).await?.events;
+            let ids: BTreeSet<_> = events.into_iter().map(|event| event.image_id).collect();
+            assert_eq!(ids, previewed_ids, "{shop}, {subscription}");
+        }
+    }
     Ok(())
 }
 

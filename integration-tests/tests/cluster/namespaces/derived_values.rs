@@ -53,6 +53,7 @@ async fn check_duplicates(marketplace: &Marketplace) -> Result<()> {
             "POST {}/count",
             json!({ "attributes": [group, "omma.duplicates.hidden", "omma.duplicates.kept_copy"] }),
         ),
+        ("POST {}/count", json!({ "include_schema": true })),
         ("POST {}/update", json!({ "updates": [update] })),
     ] {
         compare(marketplace, request_line, &body).await?;
@@ -91,6 +92,7 @@ async fn check_neighbor_labels(marketplace: &Marketplace) -> Result<()> {
 
     compare(marketplace, "GET {}/images/seller1%2F0", &Value::Null).await?;
     compare(marketplace, "GET {}/images", &Value::Null).await?;
+    compare(marketplace, "GET {}/count?include_schema=true", &Value::Null).await?;
     compare(
         marketplace,
         "GET {}/search?keywords=kettle&include_attributes=true",

@@ -4,6 +4,7 @@ mod fencing;
 mod interruptions;
 mod moved_nodes;
 mod partial_loss;
+mod read_replicas;
 mod runbook;
 mod stale_metadata;
 
@@ -88,7 +89,7 @@ async fn recover(cluster: &Cluster, request: &RecoverClusterRequest) -> Result<(
 }
 
 /// Runs a command line that begins with `omma`, and returns its output.
-async fn run_cli(cluster: &Cluster, command_line: &str) -> Result<String> {
+pub(crate) async fn run_cli(cluster: &Cluster, command_line: &str) -> Result<String> {
     let mut command = std::process::Command::new(binary("omma")?);
     command.args(command_line.split_whitespace().skip(1));
     command.args([

@@ -25,6 +25,9 @@ pub(super) async fn check(rest: &RestClient) -> Result<()> {
         .await?;
     rest.json(200, Method::PUT, "/v1/cluster/group-count", json!({ "group_count": 1 }))
         .await?;
+    let factor = json!({ "replication_factor": status["replication_factor"] });
+    rest.json(200, Method::PUT, "/v1/cluster/replication-factor", factor)
+        .await?;
     rest.json(404, Method::POST, "/v1/cluster/nodes/nobody:1/drain", Value::Null)
         .await?;
     Ok(())

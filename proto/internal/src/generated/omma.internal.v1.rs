@@ -521,7 +521,7 @@ pub struct SubscriptionEntry {
     #[prost(float, tag = "6")]
     pub baseline: f32,
     /// An encoded omma.v1.Filter: the parsed filter, combined with the colors that the query names. Empty if there is
-    /// none. Filters stay encoded because every metadata change copies them.
+    /// none. Filters stay encoded because that takes less memory.
     #[prost(bytes = "bytes", tag = "7")]
     pub filter: ::prost::bytes::Bytes,
     /// The encoded Subscription.filter, as the client sent it.
@@ -536,6 +536,9 @@ pub struct SubscriptionEntry {
     /// The keyword score is multiplied by this, and added to the score of the embedding. See Bonus.
     #[prost(float, tag = "11")]
     pub keyword_weight: f32,
+    /// An encoded KeywordQuery with the phrases that the text negates. An image that has one of them does not match.
+    #[prost(bytes = "bytes", tag = "12")]
+    pub excluded_keywords: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for SubscriptionEntry {
     const NAME: &'static str = "SubscriptionEntry";
@@ -558,8 +561,12 @@ pub struct SubscriptionMatch {
     pub r#box: ::core::option::Option<::omma_proto::v1::BoundingBox>,
     /// Set if the record is a video frame, and the subscription sets `appearance_gap`. Readers then get one event for each
     /// appearance: a run of matching frames that are consecutive, or at most `appearance_gap` apart in the video.
+    /// With `once_per_file`, it is set for each frame or page of a file, and spans the whole file.
     #[prost(message, optional, tag = "4")]
     pub frame: ::core::option::Option<FrameRange>,
+    /// Set if the subscription has `once_per_file`, and the image was stored from a file.
+    #[prost(message, optional, tag = "5")]
+    pub content: ::core::option::Option<EventContent>,
 }
 impl ::prost::Name for SubscriptionMatch {
     const NAME: &'static str = "SubscriptionMatch";
@@ -569,6 +576,28 @@ impl ::prost::Name for SubscriptionMatch {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SubscriptionMatch".into()
+    }
+}
+/// Identifies an image by its content, so that readers of an event can find it after a rename.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventContent {
+    /// The first 8 bytes of the image's content digest.
+    #[prost(fixed64, tag = "1")]
+    pub digest_prefix: u64,
+    /// The file attributes `bytes` and `page`, or 0. Unlike the digest, they are indexed.
+    #[prost(int64, tag = "2")]
+    pub file_bytes: i64,
+    #[prost(int64, tag = "3")]
+    pub page: i64,
+}
+impl ::prost::Name for EventContent {
+    const NAME: &'static str = "EventContent";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.EventContent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.EventContent".into()
     }
 }
 /// The events of one command for change feeds, which are the subscriptions with `report_removals`.
@@ -720,6 +749,9 @@ pub struct StoredEvent {
     /// Only set in a change feed.
     #[prost(enumeration = "::omma_proto::v1::EventKind", tag = "8")]
     pub kind: i32,
+    /// See SubscriptionMatch.content.
+    #[prost(message, optional, tag = "9")]
+    pub content: ::core::option::Option<EventContent>,
 }
 impl ::prost::Name for StoredEvent {
     const NAME: &'static str = "StoredEvent";
@@ -800,10 +832,10 @@ pub struct Metadata {
     pub groups: ::prost::alloc::vec::Vec<Group>,
     /// The collections that have not been deleted, ordered by name.
     #[prost(message, repeated, tag = "6")]
-    pub collections: ::prost::alloc::vec::Vec<CollectionEntry>,
+    pub collections: crate::SharedList<CollectionEntry>,
     /// The deleted collections whose images are still in the shard groups, ordered by UID.
     #[prost(message, repeated, tag = "29")]
-    pub deleted_collections: ::prost::alloc::vec::Vec<DeletedCollectionEntry>,
+    pub deleted_collections: crate::SharedList<DeletedCollectionEntry>,
     #[prost(uint64, tag = "7")]
     pub next_collection_uid: u64,
     /// Vector space of the default model, which all nodes are started with. Fixed when the cluster is formed.
@@ -836,30 +868,37 @@ pub struct Metadata {
     pub feature_level: u32,
     /// Ordered by name.
     #[prost(message, repeated, tag = "17")]
-    pub aliases: ::prost::alloc::vec::Vec<::omma_proto::v1::Alias>,
+    pub aliases: crate::SharedList<::omma_proto::v1::Alias>,
     /// The latest client requests that had an effect, oldest first, for deduplicating retries. Not sent to coordinators.
     #[prost(message, repeated, tag = "18")]
-    pub recent_requests: ::prost::alloc::vec::Vec<RememberedRequest>,
+    pub recent_requests: crate::SharedList<RememberedRequest>,
     /// The responses to return to retries, oldest first. A coordinator fetches one only when it needs it.
     #[prost(message, repeated, tag = "30")]
-    pub saved_responses: ::prost::alloc::vec::Vec<SavedResponse>,
+    pub saved_responses: crate::SharedList<SavedResponse>,
     /// Ordered by name. Includes the default model.
     #[prost(message, repeated, tag = "19")]
     pub models: ::prost::alloc::vec::Vec<::omma_proto::v1::Model>,
     /// Ordered by ID.
     #[prost(message, repeated, tag = "20")]
-    pub jobs: ::prost::alloc::vec::Vec<JobEntry>,
+    pub jobs: crate::SharedList<JobEntry>,
     #[prost(uint64, tag = "21")]
     pub last_job_id: u64,
     /// Ordered by collection, then by ID.
     #[prost(message, repeated, tag = "22")]
-    pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
+    pub subscriptions: crate::SharedList<SubscriptionEntry>,
     /// The latest request to erase deleted data from the disks, by a client or by a purge. IDs increase, with gaps.
     #[prost(uint64, tag = "40")]
     pub last_erasure_id: u64,
     /// The latest such request by a client.
     #[prost(uint64, tag = "41")]
     pub last_manual_erasure_id: u64,
+    /// Requested number of replicas of each shard group; 0: the current number. Requires feature level 16.
+    #[prost(uint32, tag = "80")]
+    pub target_replication: u32,
+    /// The nodes that are learners of every group, ordered by ID. They are not among the nodes, and their changes do not
+    /// increase the epoch. Requires feature level 16.
+    #[prost(message, repeated, tag = "81")]
+    pub read_replicas: ::prost::alloc::vec::Vec<Node>,
 }
 impl ::prost::Name for Metadata {
     const NAME: &'static str = "Metadata";
@@ -1117,6 +1156,9 @@ pub struct Group {
     /// The log index at which the group last took over slots. A replica cannot serve them until it has applied this index.
     #[prost(uint64, tag = "6")]
     pub slot_assignment_log_index: u64,
+    /// Node IDs of the read replicas that have caught up with this group and serve its searches, in ascending order.
+    #[prost(uint64, repeated, tag = "7")]
+    pub read_replicas: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for Group {
     const NAME: &'static str = "Group";
@@ -1158,8 +1200,10 @@ impl ::prost::Name for SlotMove {
 /// One replica of a group that moves from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaMove {
+    /// 0 if the group gains a replica.
     #[prost(uint64, tag = "1")]
     pub from_node_id: u64,
+    /// 0 if the group loses a replica.
     #[prost(uint64, tag = "2")]
     pub to_node_id: u64,
     #[prost(enumeration = "::omma_proto::v1::MoveReason", tag = "3")]
@@ -1253,7 +1297,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<IdempotencyKey>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 37, 38, 39, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 70, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34, 62, 50, 60"
+        tags = "1, 2, 3, 4, 37, 38, 39, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 70, 27, 35, 28, 29, 41, 30, 31, 32, 33, 34, 62, 50, 60, 80, 81, 82, 83"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -1352,6 +1396,15 @@ pub mod metadata_command {
         CompleteRecovery(super::CompleteRecovery),
         #[prost(message, tag = "60")]
         RequestErasure(super::RequestErasure),
+        #[prost(message, tag = "80")]
+        SetReplication(super::SetReplication),
+        /// Adds a read replica, or changes its address. Any other read replica with the same address is removed.
+        #[prost(message, tag = "81")]
+        PutReadReplica(super::Node),
+        #[prost(message, tag = "82")]
+        RemoveReadReplica(super::RemoveReadReplica),
+        #[prost(message, tag = "83")]
+        OfferReadReplica(super::OfferReadReplica),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -2124,6 +2177,56 @@ impl ::prost::Name for SetGroups {
         "/omma.internal.v1.SetGroups".into()
     }
 }
+/// Sets the requested number of replicas of each shard group. Rejected if it is raised above the number of active nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplication {
+    #[prost(uint32, tag = "1")]
+    pub replication_factor: u32,
+}
+impl ::prost::Name for SetReplication {
+    const NAME: &'static str = "SetReplication";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SetReplication".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SetReplication".into()
+    }
+}
+/// Removes a read replica, if it exists. It may join again with the same ID.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveReadReplica {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+}
+impl ::prost::Name for RemoveReadReplica {
+    const NAME: &'static str = "RemoveReadReplica";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RemoveReadReplica".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RemoveReadReplica".into()
+    }
+}
+/// Lists a read replica in Group.read_replicas of exactly these groups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferReadReplica {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(uint32, repeated, tag = "2")]
+    pub group_ids: ::prost::alloc::vec::Vec<u32>,
+}
+impl ::prost::Name for OfferReadReplica {
+    const NAME: &'static str = "OfferReadReplica";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.OfferReadReplica".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.OfferReadReplica".into()
+    }
+}
 /// Adds a shard group without slots. Rejected if the cluster map has another epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddGroup {
@@ -2405,6 +2508,7 @@ pub enum MetadataRejection {
     RestoreUnfinished = 46,
     /// The collection's latest restore used another backup, or there was none.
     NotRestoring = 47,
+    TooManyReadReplicas = 80,
 }
 impl MetadataRejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2446,6 +2550,7 @@ impl MetadataRejection {
             Self::TooManySubscriptions => "METADATA_REJECTION_TOO_MANY_SUBSCRIPTIONS",
             Self::RestoreUnfinished => "METADATA_REJECTION_RESTORE_UNFINISHED",
             Self::NotRestoring => "METADATA_REJECTION_NOT_RESTORING",
+            Self::TooManyReadReplicas => "METADATA_REJECTION_TOO_MANY_READ_REPLICAS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2488,6 +2593,9 @@ impl MetadataRejection {
             }
             "METADATA_REJECTION_RESTORE_UNFINISHED" => Some(Self::RestoreUnfinished),
             "METADATA_REJECTION_NOT_RESTORING" => Some(Self::NotRestoring),
+            "METADATA_REJECTION_TOO_MANY_READ_REPLICAS" => {
+                Some(Self::TooManyReadReplicas)
+            }
             _ => None,
         }
     }
@@ -2760,6 +2868,8 @@ pub struct RenameToken {
     /// By field ID.
     #[prost(btree_map = "uint32, bytes", tag = "3")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
+    #[prost(message, optional, tag = "4")]
+    pub former_name: ::core::option::Option<FormerName>,
 }
 impl ::prost::Name for RenameToken {
     const NAME: &'static str = "RenameToken";
@@ -2769,6 +2879,25 @@ impl ::prost::Name for RenameToken {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.RenameToken".into()
+    }
+}
+/// Where an image's file was before it was renamed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormerName {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The file attribute `folder`.
+    #[prost(string, optional, tag = "2")]
+    pub folder: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for FormerName {
+    const NAME: &'static str = "FormerName";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.FormerName".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.FormerName".into()
     }
 }
 /// The outcome of a request, which is stored so that a retry with the same request ID gets the same response.
@@ -3307,6 +3436,27 @@ impl ::prost::Name for SnapshotEnd {
         "/omma.internal.v1.SnapshotEnd".into()
     }
 }
+/// A chunk of a snapshot's derived data. The chunks of one field are consecutive, and hold the sealed segments of its
+/// vector index.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotIndexChunk {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(uint32, tag = "2")]
+    pub field_id: u32,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub bytes: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for SnapshotIndexChunk {
+    const NAME: &'static str = "SnapshotIndexChunk";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SnapshotIndexChunk".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SnapshotIndexChunk".into()
+    }
+}
 /// The latest erasure of deleted data that a node has completed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompletedErasure {
@@ -3625,6 +3775,9 @@ pub struct UpsertRecord {
     /// See omma.v1.WriteResult.check. It is stored with the outcome.
     #[prost(message, optional, tag = "40")]
     pub check: ::core::option::Option<::omma_proto::v1::CheckResult>,
+    /// Set if the client has renamed the image. Only the proposer reads it, to match subscriptions.
+    #[prost(message, optional, tag = "41")]
+    pub former_name: ::core::option::Option<FormerName>,
 }
 impl ::prost::Name for UpsertRecord {
     const NAME: &'static str = "UpsertRecord";
@@ -4348,6 +4501,10 @@ pub struct Membership {
     /// The content keys of up to 8 of the highest-ranked members that differ from this image only in size and compression.
     #[prost(sfixed64, repeated, tag = "7")]
     pub unedited_copies: ::prost::alloc::vec::Vec<i64>,
+    /// Set for a frame or page of a file that has copies. The corresponding parts of these files share a group_id, and all
+    /// other fields describe the whole file. This is the ID of the one such group that stands for the files.
+    #[prost(string, tag = "8")]
+    pub file_group_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Membership {
     const NAME: &'static str = "Membership";
@@ -4369,7 +4526,8 @@ pub struct GetMetadataRequest {
     /// If the node's cluster has a different ID, the metadata is returned regardless of known_version.
     #[prost(string, tag = "3")]
     pub known_cluster_id: ::prost::alloc::string::String,
-    /// Includes the query embeddings of this collection's subscriptions (stored queries), for a backup.
+    /// Includes the query embeddings of this collection's subscriptions (stored queries), for a backup. The node may omit
+    /// all other entries, as for without_entries.
     #[prost(uint64, tag = "4")]
     pub backup_collection_uid: u64,
     /// Identifies a client request that may be a retry. If the response to an earlier attempt was saved, it is returned.
@@ -4378,6 +4536,12 @@ pub struct GetMetadataRequest {
     /// The node waits until its metadata has at least this version.
     #[prost(uint64, tag = "9")]
     pub min_version: u64,
+    /// The node may return the changes since known_version instead of the metadata. Requires known_cluster_id.
+    #[prost(bool, tag = "10")]
+    pub accepts_changes: bool,
+    /// The node may omit the collections, aliases, models, jobs and subscriptions.
+    #[prost(bool, tag = "11")]
+    pub without_entries: bool,
 }
 impl ::prost::Name for GetMetadataRequest {
     const NAME: &'static str = "GetMetadataRequest";
@@ -4391,7 +4555,7 @@ impl ::prost::Name for GetMetadataRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetMetadataResponse {
-    /// Absent if it is not newer than known_version.
+    /// Absent if it is not newer than known_version, or if changes is set.
     #[prost(message, optional, tag = "1")]
     pub metadata: ::core::option::Option<Metadata>,
     /// Leaders that this node knows, so that a coordinator need not search for them.
@@ -4410,6 +4574,9 @@ pub struct GetMetadataResponse {
     /// See GetMetadataRequest.saved_response_for. Absent if there is none.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub saved_response: ::core::option::Option<::prost::bytes::Bytes>,
+    /// See GetMetadataRequest.accepts_changes.
+    #[prost(message, optional, tag = "6")]
+    pub changes: ::core::option::Option<MetadataChanges>,
 }
 impl ::prost::Name for GetMetadataResponse {
     const NAME: &'static str = "GetMetadataResponse";
@@ -4419,6 +4586,48 @@ impl ::prost::Name for GetMetadataResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GetMetadataResponse".into()
+    }
+}
+/// Turns any version of a cluster's metadata from base_version on into a newer version.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MetadataChanges {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub base_version: u64,
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub records: ::prost::alloc::vec::Vec<MetadataRecord>,
+}
+impl ::prost::Name for MetadataChanges {
+    const NAME: &'static str = "MetadataChanges";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.MetadataChanges".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.MetadataChanges".into()
+    }
+}
+/// A part of the metadata that is stored and sent separately, such as one collection. The module metadata_records of
+/// omma-cluster defines the keys and values.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MetadataRecord {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// Absent if the record was removed.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+}
+impl ::prost::Name for MetadataRecord {
+    const NAME: &'static str = "MetadataRecord";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.MetadataRecord".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.MetadataRecord".into()
     }
 }
 /// A way to compute the values of a field, such as "ocr" or "tags". See omma.v1.Field.source.
@@ -4627,6 +4836,9 @@ pub struct DiscoverResponse {
     pub feature_level: u32,
     #[prost(message, optional, tag = "8")]
     pub fence: ::core::option::Option<Fence>,
+    /// The node is a read replica, and takes no part in forming a cluster.
+    #[prost(bool, tag = "9")]
+    pub is_read_replica: bool,
 }
 impl ::prost::Name for DiscoverResponse {
     const NAME: &'static str = "DiscoverResponse";
@@ -4651,6 +4863,9 @@ pub struct JoinRequest {
     /// The highest feature level that the node supports. It must be at least the cluster's.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
+    /// A read replica sets this instead of node, so that a leader of the first release cannot make it a voter.
+    #[prost(message, optional, tag = "5")]
+    pub read_replica: ::core::option::Option<Node>,
 }
 impl ::prost::Name for JoinRequest {
     const NAME: &'static str = "JoinRequest";
@@ -5381,7 +5596,7 @@ impl ::prost::Name for AppendAccepted {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstallSnapshotRequest {
-    #[prost(oneof = "install_snapshot_request::Message", tags = "1, 2, 3")]
+    #[prost(oneof = "install_snapshot_request::Message", tags = "1, 2, 3, 4")]
     pub message: ::core::option::Option<install_snapshot_request::Message>,
 }
 /// Nested message and enum types in `InstallSnapshotRequest`.
@@ -5394,6 +5609,9 @@ pub mod install_snapshot_request {
         Chunk(::prost::bytes::Bytes),
         #[prost(message, tag = "3")]
         Trailer(super::SnapshotTrailer),
+        /// Data that the follower can also compute from the other chunks, and may therefore discard.
+        #[prost(bytes, tag = "4")]
+        DerivedChunk(::prost::bytes::Bytes),
     }
 }
 impl ::prost::Name for InstallSnapshotRequest {
@@ -5417,6 +5635,12 @@ pub struct SnapshotHeader {
     /// See VoteRequest.to.
     #[prost(uint64, tag = "4")]
     pub to: u64,
+    /// A random number that all attempts to send this snapshot share. 0 if the transfer cannot be resumed.
+    #[prost(fixed64, tag = "5")]
+    pub transfer_id: u64,
+    /// The number of chunks, of both kinds, that earlier attempts have delivered. This attempt omits them.
+    #[prost(uint64, tag = "6")]
+    pub skipped_chunk_count: u64,
 }
 impl ::prost::Name for SnapshotHeader {
     const NAME: &'static str = "SnapshotHeader";
@@ -5426,6 +5650,25 @@ impl ::prost::Name for SnapshotHeader {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SnapshotHeader".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferSnapshotResponse {
+    /// The number of chunks of this transfer that the follower has kept.
+    #[prost(uint64, tag = "1")]
+    pub received_chunk_count: u64,
+    /// Set if the follower has already installed the snapshot.
+    #[prost(message, optional, tag = "2")]
+    pub installed: ::core::option::Option<InstallSnapshotResponse>,
+}
+impl ::prost::Name for OfferSnapshotResponse {
+    const NAME: &'static str = "OfferSnapshotResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.OfferSnapshotResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.OfferSnapshotResponse".into()
     }
 }
 /// The last message of a snapshot, with which the receiver verifies that it has all chunks.
@@ -5461,6 +5704,39 @@ impl ::prost::Name for InstallSnapshotResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.InstallSnapshotResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetReadIndexRequest {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    /// See VoteRequest.to.
+    #[prost(uint64, tag = "2")]
+    pub to: u64,
+}
+impl ::prost::Name for GetReadIndexRequest {
+    const NAME: &'static str = "GetReadIndexRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetReadIndexRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetReadIndexRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetReadIndexResponse {
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+}
+impl ::prost::Name for GetReadIndexResponse {
+    const NAME: &'static str = "GetReadIndexResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetReadIndexResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetReadIndexResponse".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5587,6 +5863,18 @@ pub mod raft_service_client {
                 request.into_streaming_request(),
             )
         }
+        /// Asks how much of a snapshot the follower already has. A follower that lacks this RPC can neither resume a transfer
+        /// nor receive derived data.
+        pub fn offer_snapshot(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SnapshotHeader>,
+        ) -> client::UnaryCall<'_, super::OfferSnapshotResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.RaftService/OfferSnapshot",
+                request.into_request(),
+            )
+        }
         /// The first message has the header, the last one the trailer, and the others have chunks.
         pub fn install_snapshot(
             &mut self,
@@ -5607,6 +5895,17 @@ pub mod raft_service_client {
             client::unary(
                 &mut self.0,
                 "/omma.internal.v1.RaftService/TransferLeader",
+                request.into_request(),
+            )
+        }
+        /// Returns the log index that a replica must have applied to serve a linearizable read. Only the leader responds.
+        pub fn get_read_index(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetReadIndexRequest>,
+        ) -> client::UnaryCall<'_, super::GetReadIndexResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.RaftService/GetReadIndex",
                 request.into_request(),
             )
         }
@@ -5641,6 +5940,14 @@ pub mod raft_service_server {
         ) -> impl Future<
             Output = Result<tonic::Response<Self::StreamAppendStream>, tonic::Status>,
         > + Send;
+        /// Asks how much of a snapshot the follower already has. A follower that lacks this RPC can neither resume a transfer
+        /// nor receive derived data.
+        fn offer_snapshot(
+            &self,
+            request: tonic::Request<super::SnapshotHeader>,
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::OfferSnapshotResponse>, tonic::Status>,
+        > + Send;
         /// The first message has the header, the last one the trailer, and the others have chunks.
         fn install_snapshot(
             &self,
@@ -5659,6 +5966,13 @@ pub mod raft_service_server {
                 tonic::Response<super::TransferLeaderResponse>,
                 tonic::Status,
             >,
+        > + Send;
+        /// Returns the log index that a replica must have applied to serve a linearizable read. Only the leader responds.
+        fn get_read_index(
+            &self,
+            request: tonic::Request<super::GetReadIndexRequest>,
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetReadIndexResponse>, tonic::Status>,
         > + Send;
     }
     omma_proto::server_type!(
@@ -5696,6 +6010,14 @@ pub mod raft_service_server {
                         |service, request| Box::pin(service.stream_append(request)),
                     )
                 }
+                "/omma.internal.v1.RaftService/OfferSnapshot" => {
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| Box::pin(service.offer_snapshot(request)),
+                    )
+                }
                 "/omma.internal.v1.RaftService/InstallSnapshot" => {
                     server::client_streaming(
                         service,
@@ -5712,39 +6034,17 @@ pub mod raft_service_server {
                         |service, request| Box::pin(service.transfer_leader(request)),
                     )
                 }
+                "/omma.internal.v1.RaftService/GetReadIndex" => {
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| Box::pin(service.get_read_index(request)),
+                    )
+                }
                 _ => server::unimplemented(),
             }
         }
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetReadIndexRequest {
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-}
-impl ::prost::Name for GetReadIndexRequest {
-    const NAME: &'static str = "GetReadIndexRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetReadIndexRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetReadIndexRequest".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetReadIndexResponse {
-    #[prost(uint64, tag = "1")]
-    pub log_index: u64,
-}
-impl ::prost::Name for GetReadIndexResponse {
-    const NAME: &'static str = "GetReadIndexResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetReadIndexResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetReadIndexResponse".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6236,17 +6536,6 @@ pub mod placement_service_client {
                 request.into_request(),
             )
         }
-        /// Returns a log index that covers every write that the group has acknowledged so far.
-        pub fn get_read_index(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetReadIndexRequest>,
-        ) -> client::UnaryCall<'_, super::GetReadIndexResponse> {
-            client::unary(
-                &mut self.0,
-                "/omma.internal.v1.PlacementService/GetReadIndex",
-                request.into_request(),
-            )
-        }
     }
 }
 pub mod placement_service_server {
@@ -6313,13 +6602,6 @@ pub mod placement_service_server {
             request: tonic::Request<super::ImportEventsRequest>,
         ) -> impl Future<
             Output = Result<tonic::Response<super::ImportEventsResponse>, tonic::Status>,
-        > + Send;
-        /// Returns a log index that covers every write that the group has acknowledged so far.
-        fn get_read_index(
-            &self,
-            request: tonic::Request<super::GetReadIndexRequest>,
-        ) -> impl Future<
-            Output = Result<tonic::Response<super::GetReadIndexResponse>, tonic::Status>,
         > + Send;
     }
     omma_proto::server_type!(
@@ -6395,14 +6677,6 @@ pub mod placement_service_server {
                         limits,
                         request,
                         |service, request| Box::pin(service.import_events(request)),
-                    )
-                }
-                "/omma.internal.v1.PlacementService/GetReadIndex" => {
-                    server::unary(
-                        service,
-                        limits,
-                        request,
-                        |service, request| Box::pin(service.get_read_index(request)),
                     )
                 }
                 _ => server::unimplemented(),
@@ -7564,6 +7838,59 @@ impl ::prost::Name for ChangeDuplicatesResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetFilePartsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    #[prost(enumeration = "::omma_proto::v1::Consistency", tag = "2")]
+    pub consistency: i32,
+    #[prost(uint64, tag = "3")]
+    pub min_applied_index: u64,
+    /// See SearchGroupRequest.slots.
+    #[prost(message, repeated, tag = "4")]
+    pub slots: ::prost::alloc::vec::Vec<SlotRange>,
+    #[prost(fixed64, tag = "5")]
+    pub client: u64,
+    /// Only images that satisfy this filter and have not expired count.
+    #[prost(message, optional, tag = "6")]
+    pub filter: ::core::option::Option<::omma_proto::v1::Filter>,
+    /// If not empty, the response has only earliest_ids, for the files with these keys.
+    #[prost(fixed64, repeated, tag = "7")]
+    pub file_keys: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for GetFilePartsRequest {
+    const NAME: &'static str = "GetFilePartsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetFilePartsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetFilePartsRequest".into()
+    }
+}
+/// A file's key is a hash of its ID.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetFilePartsResponse {
+    /// The keys of the files whose first frame or page satisfies the filter.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub with_first_part: ::prost::alloc::vec::Vec<u64>,
+    /// The keys of the files of which a later frame or page satisfies the filter.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub with_later_part: ::prost::alloc::vec::Vec<u64>,
+    /// For each requested file, the ID of its earliest frame or page that satisfies the filter, if this group has one.
+    #[prost(string, repeated, tag = "3")]
+    pub earliest_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for GetFilePartsResponse {
+    const NAME: &'static str = "GetFilePartsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetFilePartsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetFilePartsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetKeptCopiesRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
@@ -7990,6 +8317,8 @@ pub struct CountGroupRequest {
     /// If not empty, has one entry for each attribute. Only these values are counted, and they are returned in this order.
     #[prost(message, repeated, tag = "10")]
     pub only_values: ::prost::alloc::vec::Vec<ValueKeys>,
+    #[prost(bool, tag = "11")]
+    pub include_schema: bool,
 }
 impl ::prost::Name for CountGroupRequest {
     const NAME: &'static str = "CountGroupRequest";
@@ -8053,6 +8382,9 @@ pub struct CountGroupResponse {
     /// One for each attribute.
     #[prost(message, repeated, tag = "4")]
     pub rarer_values: ::prost::alloc::vec::Vec<RarerValues>,
+    /// Only returned with include_schema.
+    #[prost(message, optional, tag = "5")]
+    pub schema: ::core::option::Option<::omma_proto::v1::AttributeSchema>,
 }
 impl ::prost::Name for CountGroupResponse {
     const NAME: &'static str = "CountGroupResponse";
@@ -8578,6 +8910,17 @@ pub mod shard_service_client {
                 request.into_request(),
             )
         }
+        /// Reports the videos and documents of which this group has frames or pages that satisfy a filter.
+        pub fn get_file_parts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetFilePartsRequest>,
+        ) -> client::UnaryCall<'_, super::GetFilePartsResponse> {
+            client::unary(
+                &mut self.0,
+                "/omma.internal.v1.ShardService/GetFileParts",
+                request.into_request(),
+            )
+        }
         /// Locates an image within thumbnails by geometric verification. Any node can serve it.
         pub fn locate_image(
             &mut self,
@@ -8864,6 +9207,13 @@ pub mod shard_service_server {
         ) -> impl Future<
             Output = Result<tonic::Response<super::GetKeptCopiesResponse>, tonic::Status>,
         > + Send;
+        /// Reports the videos and documents of which this group has frames or pages that satisfy a filter.
+        fn get_file_parts(
+            &self,
+            request: tonic::Request<super::GetFilePartsRequest>,
+        ) -> impl Future<
+            Output = Result<tonic::Response<super::GetFilePartsResponse>, tonic::Status>,
+        > + Send;
         /// Locates an image within thumbnails by geometric verification. Any node can serve it.
         fn locate_image(
             &self,
@@ -9101,6 +9451,14 @@ pub mod shard_service_server {
                         limits,
                         request,
                         |service, request| Box::pin(service.get_kept_copies(request)),
+                    )
+                }
+                "/omma.internal.v1.ShardService/GetFileParts" => {
+                    server::unary(
+                        service,
+                        limits,
+                        request,
+                        |service, request| Box::pin(service.get_file_parts(request)),
                     )
                 }
                 "/omma.internal.v1.ShardService/LocateImage" => {

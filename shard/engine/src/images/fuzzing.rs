@@ -31,7 +31,10 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
     let table = state_table(store, GROUP, GENERATION).unwrap_or_else(|error| panic!("{error}"));
     let raft_state = Bytes::new();
     let progress = AtomicU64::new(0);
-    let install_result = snapshot::install(&table, &raft_state, Box::new(chunks.into_iter()), &progress);
+    let chunks = Box::new(chunks.into_iter());
+    let no_segments = Box::new(std::iter::empty());
+    let config = super::IndexingConfig::default();
+    let install_result = snapshot::install(&table, &raft_state, chunks, no_segments, &config, &progress);
 
     if install_result.is_ok() {
         for uid in (0..CHECKED_UID_LIMIT).map(CollectionUid) {

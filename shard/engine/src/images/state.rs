@@ -20,8 +20,8 @@ use omma_raft::store::Store;
 use tokio::sync::oneshot;
 
 use super::IndexingConfig;
-use super::maintenance::Maintenance;
 use super::maintenance::erasure::Preparation;
+use super::maintenance::{Maintenance, write_final_checkpoints};
 use super::replica::data::ReplicaData;
 use super::replica::preload::PreloadedIndexes;
 use super::replica::{Replica, generations};
@@ -35,7 +35,7 @@ use crate::error::StateError;
 #[derive(Clone)]
 pub struct ImageState {
     pub(super) replica: Arc<Replica>,
-    maintenance: Arc<Maintenance>,
+    pub(super) maintenance: Arc<Maintenance>,
 }
 
 /// Statistics of a replica's state.
@@ -91,6 +91,15 @@ impl ImageState {
         let replica = Arc::new(Replica::open(store, group, config, preloaded)?);
         let maintenance = Arc::new(Maintenance::start(replica.clone())?);
         Ok(Self { replica, maintenance })
+    }
+
+    /// Stops the maintenance of all `states`, and then saves their indexes for a quick restart. Blocks.
+    pub fn close_all(states: Vec<Self>) {
+        for state in &states {
+            state.maintenance.stop();
+        }
+        let replicas: Vec<_> = states.into_iter().map(|state| state.replica).collect();
+        write_final_checkpoints(&replicas);
     }
 
     /// Durably removes everything stored for `group`. Its state must not be in use.

@@ -3,13 +3,13 @@
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
 use bytes::Bytes;
-use omma_raft::state_machine::{CommittedEntry, SnapshotChunks, StateMachine, StateMachineError};
+use omma_raft::state_machine::{CommittedEntry, DerivedChunks, SnapshotChunks, StateMachine, StateMachineError};
 
 use super::ImageState;
 use super::apply::apply;
 use super::store::documents::read_stored_value;
 use super::store::keys;
-use super::transfer::snapshot;
+use super::transfer::{segments, snapshot};
 
 impl StateMachine for ImageState {
     fn raft_state(&self) -> Result<Option<Bytes>, StateMachineError> {
@@ -32,9 +32,24 @@ impl StateMachine for ImageState {
     }
 
     fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateMachineError> {
+        self.install_with_derived(raft_state, chunks, Box::new(std::iter::empty()))
+    }
+
+    fn derived_chunks(&self) -> DerivedChunks {
+        segments::create(&self.data())
+    }
+
+    fn install_with_derived(
+        &self,
+        raft_state: Bytes,
+        chunks: SnapshotChunks,
+        derived_chunks: DerivedChunks,
+    ) -> Result<(), StateMachineError> {
+        let config = self.data().config.clone();
         // Write the snapshot to a new table (the next "generation" of the state), which then replaces the current one.
-        self.replica
-            .install_generation(|table, progress| snapshot::install(table, &raft_state, chunks, progress))?;
+        self.replica.install_generation(|table, progress| {
+            snapshot::install(table, &raft_state, chunks, derived_chunks, &config, progress)
+        })?;
         Ok(())
     }
 }

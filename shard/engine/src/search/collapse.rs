@@ -127,7 +127,8 @@ impl CollapsedPage<'_> {
         // The filter is evaluated on the current index instead of the snapshot. That is harmless: an image that got a
         // saturated value after the snapshot is excluded, just as it would be in a slightly later search.
         let has_saturated_value = is_in(&self.collapse.attribute, self.saturated_values(examined_docs)?);
-        if let Some(selection) = self.search.snapshot.select_from_latest_index(&has_saturated_value)? {
+        let snapshot = self.search.snapshot;
+        if let Some(selection) = snapshot.select_from_latest_index(&has_saturated_value, Some(&allowed))? {
             allowed.remove_all(&selection);
         }
         let excluded_count = previous_count - allowed.len();

@@ -12,6 +12,7 @@ use omma_proto::v1::Filter;
 use omma_proto_internal::v1::GroupQuery;
 use omma_proto_internal::v1::retriever::Kind;
 
+use super::hybrid::MAX_DIRECTLY_SCORED;
 use super::profile::Profile;
 use crate::images::{DocId, Expiry, FilterEvaluator, SearchScope};
 
@@ -25,7 +26,7 @@ pub(super) struct FilterResults {
     pub(super) scope: SearchScope,
     /// All documents, including those on the deny list. Set only if `scope` has no allow list, and the query needs one.
     all_docs: Option<Selection>,
-    /// The matches of each condition retriever, by its position in the query.
+    /// The eligible matches of each condition retriever, by its position in the query.
     pub(super) conditions: BTreeMap<usize, Selection>,
     /// `None` if the query has no keyword retriever, or if no document matches it.
     pub(super) keywords: Option<KeywordMatches>,
@@ -58,12 +59,14 @@ impl FilterResults {
             boosts: None,
             doc_values: None,
         };
+        let allowed = results.scope.allowed.as_ref();
         for (position, retriever) in query.retrievers.iter().enumerate() {
             if let Some(Kind::Condition(filter)) = &retriever.kind {
-                results.conditions.insert(position, index.select(filter));
+                results
+                    .conditions
+                    .insert(position, evaluator.select_within(filter, allowed));
             }
         }
-        let allowed = results.scope.allowed.as_ref();
         profile.finish_step("filter", &[("matches", allowed.map_or(index.len(), Selection::len))]);
 
         if let Some((retriever, keywords)) = plan::find_keyword_retriever(query) {
@@ -85,8 +88,8 @@ impl FilterResults {
         results
     }
 
-    /// Whether the query is a plain nearest-neighbor search. A query whose filter allows at most `limit` images is not,
-    /// because these can be scored without a vector index.
+    /// Whether the query is a plain nearest-neighbor search. A query whose filter allows only a few images is not,
+    /// because these are scored faster without a vector index.
     fn is_plain_search(&self, query: &GroupQuery) -> bool {
         let mut kinds = query.retrievers.iter().map(|retriever| &retriever.kind);
         let allowed = self.scope.allowed.as_ref();
@@ -94,7 +97,7 @@ impl FilterResults {
             && self.keywords.is_none()
             && self.boosts.is_none()
             && query.summaries.is_none()
-            && allowed.is_none_or(|allowed| allowed.len() > query.limit as usize)
+            && allowed.is_none_or(|allowed| allowed.len() > MAX_DIRECTLY_SCORED.max(query.limit as usize))
     }
 
     /// Returns the allow list of `scope`, or else all documents. A plain search without collapsing may get `None`.
@@ -125,26 +128,26 @@ impl FilterResults {
     }
 }
 
-/// Evaluates the filter, the required keywords and the exclusions of a query, except for its excluded IDs.
+/// Evaluates the filter, the required keywords and the exclusions of a query, except for its excluded IDs. Each step
+/// only examines the images that the earlier ones have left.
 fn select_scope(evaluator: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> SearchScope {
     let index = evaluator.index;
+    let filter = query.filter.as_ref();
+    let mut allowed = filter.map(|filter| evaluator.select_ignoring_expiry_and_slots(filter));
+    if let Some(terms) = &query.required_keywords {
+        allowed = Some(index.select_all_terms(terms, allowed.as_ref()));
+    }
+
+    let excluded_keywords = query.excluded_keywords.iter();
     let exclusions: Vec<_> = query
         .excluded
         .iter()
-        .filter_map(|filter| index.select_non_empty(filter))
-        .chain(query.excluded_keywords.iter().map(|terms| index.select_any_term(terms)))
-        .chain(evaluator.select_expired(expiry))
+        .map(|filter| evaluator.select_within(filter, allowed.as_ref()))
+        .chain(excluded_keywords.map(|terms| index.select_any_term(terms, allowed.as_ref())))
+        .chain(evaluator.select_expired(expiry, allowed.as_ref()))
         .collect();
-    let filtered = query
-        .filter
-        .iter()
-        .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter));
-    let with_keywords = query
-        .required_keywords
-        .iter()
-        .map(|terms| index.select_all_terms(terms));
     let mut scope = SearchScope {
-        allowed: filtered.chain(with_keywords).reduce(|a, b| a.intersection(&b)),
+        allowed,
         max_ties: query.max_ties,
         ..SearchScope::default()
     };

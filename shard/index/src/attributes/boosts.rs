@@ -14,19 +14,22 @@ use roaring::RoaringBitmap;
 
 use self::bit_slices::BitSlices;
 use super::doc_values::{ColumnValues, DocValue, RowBatch};
-use super::{AttributeIndex, KeyLookup, Selection};
+use super::{AttributeIndex, RecordStore, Selection, row_sets};
 
 /// The number of levels of a boost by a number or a timestamp. Each level costs one range query.
 const CURVE_LEVELS: u32 = 8;
 /// A search among at most this many records uses a single level, because scoring them all costs less than the range
 /// queries.
 const MAX_RECORDS_WITHOUT_LEVELS: usize = 1_000;
+/// The range queries cost more in a large index, so the same applies to less than `1 / FEW_RECORDS_DIVISOR` of it.
+const FEW_RECORDS_DIVISOR: usize = 256;
 /// Upper bounds are rounded up to this many steps between the lowest and the highest one.
 const BOUND_STEPS: f32 = 128.0;
 
-/// A snapshot of the boosts of all records. It holds no lock, and later changes of the index do not affect it.
+/// A snapshot of the boosts of the eligible records. It holds no lock, and later changes of the index do not affect
+/// it.
 pub struct Boosts {
-    live: Selection,
+    eligible: Selection,
     scorers: Vec<Scorer>,
     upper_bounds: OnceLock<UpperBounds>,
 }
@@ -34,7 +37,7 @@ pub struct Boosts {
 impl Boosts {
     /// Returns the contribution of each boost to a record's score, in the order of the query.
     pub fn contributions(&self, key: u64) -> impl Iterator<Item = f32> {
-        let row = self.live.keys.row_of(key);
+        let row = self.eligible.keys.row_of(key);
         self.scorers
             .iter()
             .map(move |scorer| row.map_or(0.0, |row| scorer.contribution(row)))
@@ -59,7 +62,7 @@ impl Boosts {
         totals
     }
 
-    /// Returns a range that contains the total of every live record.
+    /// Returns a range that contains the total of every eligible record.
     pub fn bounds(&self) -> RangeInclusive<f32> {
         let mut min = 0.0;
         let mut max = 0.0;
@@ -70,19 +73,19 @@ impl Boosts {
         min..=max
     }
 
-    /// Selects all live records whose totals exceed `threshold`. The selection may also contain records that fall short
-    /// by about one level of each boost.
+    /// Selects all eligible records whose totals exceed `threshold`. The selection may also contain records that fall
+    /// short by about one level of each boost.
     pub fn above(&self, threshold: f32) -> Selection {
         let bounds = self.upper_bounds.get_or_init(|| UpperBounds::new(&self.scorers));
         if threshold < bounds.lowest {
-            return self.live.clone();
+            return self.eligible.clone();
         }
 
         let steps = (threshold - bounds.lowest) / bounds.step_size;
         Selection {
             rows: bounds.steps.greater_than(steps as u32),
-            keys: self.live.keys.clone(),
-            generation: self.live.generation,
+            keys: self.eligible.keys.clone(),
+            generation: self.eligible.generation,
         }
     }
 }
@@ -91,7 +94,7 @@ impl Boosts {
 struct Scorer {
     weight: f32,
     strength: Strength,
-    /// A partition of the live rows, in ascending order of contribution. No level is empty.
+    /// A partition of the eligible rows, in ascending order of contribution. No level is empty.
     levels: Vec<Level>,
 }
 
@@ -197,42 +200,54 @@ impl UpperBounds {
 }
 
 impl AttributeIndex {
-    /// Prepares the evaluation of `boosts`. Their filters must be parsed, and their defaults filled in.
-    /// If only a few records are `eligible` as hits, the bounds of the result are less tight.
-    pub fn boosts(&self, boosts: &[Boost], eligible: Option<&Selection>, key_lookup: KeyLookup) -> Boosts {
+    /// Prepares the evaluation of `boosts` for the `eligible` records, or else for all live records. The boosts'
+    /// filters must be parsed, and their defaults filled in. For a few records, the result has looser bounds.
+    pub fn boosts(&self, boosts: &[Boost], eligible: Option<&Selection>, records: Option<&dyn RecordStore>) -> Boosts {
+        let max_without_levels = MAX_RECORDS_WITHOUT_LEVELS.max(self.keys.len() / FEW_RECORDS_DIVISOR);
         let level_count = match eligible {
-            Some(eligible) if eligible.len() <= MAX_RECORDS_WITHOUT_LEVELS => 1,
+            Some(eligible) if eligible.len() <= max_without_levels => 1,
             _ => CURVE_LEVELS,
         };
+        let eligible = self.to_selection(self.scope_rows(eligible).into_owned());
         let scorers = boosts.iter().map(|boost| match Curve::from_boost(boost) {
-            Some((attribute, curve)) => self.curve_scorer(boost.weight(), attribute, curve, level_count),
-            None => self.filter_scorer(boost, key_lookup),
+            Some((attribute, curve)) => self.curve_scorer(boost.weight(), attribute, curve, level_count, &eligible),
+            None => self.filter_scorer(boost, &eligible, records),
         });
         Boosts {
-            live: self.to_selection(self.live_rows.clone()),
             scorers: scorers.collect(),
+            eligible,
             upper_bounds: OnceLock::new(),
         }
     }
 
-    fn filter_scorer(&self, boost: &Boost, key_lookup: KeyLookup) -> Scorer {
+    fn filter_scorer(&self, boost: &Boost, eligible: &Selection, records: Option<&dyn RecordStore>) -> Scorer {
         let rows = match &boost.filter {
-            Some(filter) => self.evaluate(filter, Some(key_lookup)),
+            Some(filter) => self.select_within(filter, Some(eligible), records).rows,
             None => RoaringBitmap::new(),
         };
         let levels = vec![
-            Level::new(&self.live_rows - &rows, boost.weight(), 0.0..=0.0),
-            Level::new(&self.live_rows & &rows, boost.weight(), 1.0..=1.0),
+            Level::new(&eligible.rows - &rows, boost.weight(), 0.0..=0.0),
+            Level::new(rows.clone(), boost.weight(), 1.0..=1.0),
         ];
         Scorer::new(boost.weight(), Strength::Filter(rows), levels)
     }
 
-    fn curve_scorer(&self, weight: f32, attribute: &str, curve: Curve, level_count: u32) -> Scorer {
+    fn curve_scorer(
+        &self,
+        weight: f32,
+        attribute: &str,
+        curve: Curve,
+        level_count: u32,
+        eligible: &Selection,
+    ) -> Scorer {
         let min_strength = |level: u32| level as f32 / level_count as f32;
-        let mut remaining = self.live_rows.clone();
+        let mut remaining = eligible.rows.clone();
         let mut levels = Vec::new();
         for level in (1..level_count).rev() {
-            let rows = self.rows_with_strength(attribute, curve, min_strength(level)) & &remaining;
+            let rows = row_sets::restrict(
+                self.rows_with_strength(attribute, curve, min_strength(level)),
+                &remaining,
+            );
             remaining -= &rows;
             levels.push(Level::new(rows, weight, min_strength(level)..=min_strength(level + 1)));
         }
@@ -245,17 +260,18 @@ impl AttributeIndex {
     fn rows_with_strength(&self, attribute: &str, curve: Curve, min_strength: f32) -> RoaringBitmap {
         let row_count = self.keys.len();
         let locate = |x: f64| curve.locate(x, f64::from(min_strength));
-        self.query_column(attribute, |column| {
-            if curve.takes_timestamps() {
-                column
-                    .times
-                    .in_range(row_count, |(seconds, nanos)| locate(to_seconds(seconds, nanos)))
-            } else {
-                column.integers.in_range(row_count, |integer| locate(integer as f64))
-                    | column.floats.in_range(row_count, |float| locate(float.0))
-                    | column.number_lists.in_range(|member| locate(member.0))
-            }
-        })
+        let Some(column) = self.columns.get(attribute) else {
+            return RoaringBitmap::new();
+        };
+        if curve.takes_timestamps() {
+            column
+                .times
+                .in_range(row_count, |(seconds, nanos)| locate(to_seconds(seconds, nanos)))
+        } else {
+            column.integers.in_range(row_count, |integer| locate(integer as f64))
+                | column.floats.in_range(row_count, |float| locate(float.0))
+                | column.number_lists.in_range(|member| locate(member.0))
+        }
     }
 }
 

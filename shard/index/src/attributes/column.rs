@@ -3,16 +3,19 @@
 //! A *row* is the dense number that identifies a record within the index.
 
 use std::cmp::Ordering;
+use std::sync::OnceLock;
 
+use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
 
 use super::bounds::{Bounds, Float, Scalar, Time};
+use super::cost::Estimate;
+use super::dictionary::{Extent, union};
 use super::doc_values::LazyDocValues;
 use super::number_lists::NumberLists;
 use super::posting::PostingList;
-use super::sorted_values::SortedValues;
+use super::sorted_values::{SortedValues, Span};
 use super::texts::TextIndex;
 
 /// Maps the values of one attribute to their rows. Different records may have values of different types.
@@ -28,14 +31,28 @@ pub(super) struct Column {
     pub(super) number_lists: NumberLists,
     pub(super) times: SortedValues<Time>,
     pub(super) doc_values: LazyDocValues,
+    /// The rows whose value is an empty list. It is computed when a sorted page first needs it.
+    empty_rows: OnceLock<RoaringBitmap>,
     /// The number of values that were removed since the column was built or shrunk.
     removed_count: u64,
+}
+
+/// The places in a column that hold the values within some bounds.
+pub(super) struct ValueRange {
+    bounds: Bounds,
+    integers: Span,
+    floats: Span,
+    times: Span,
+    pub(super) estimate: Estimate,
 }
 
 impl Column {
     pub(super) fn insert(&mut self, row: u32, value: &AttributeValue) {
         self.present.insert(row);
         self.doc_values.insert(row, value);
+        if let Some(rows) = self.empty_rows.get_mut().filter(|_| has_no_members(value)) {
+            rows.insert(row);
+        }
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.insert(row, value),
@@ -56,6 +73,9 @@ impl Column {
         self.removed_count += 1;
         self.present.remove(row);
         self.doc_values.remove(row);
+        if let Some(rows) = self.empty_rows.get_mut() {
+            rows.remove(row);
+        }
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.remove(row, value),
@@ -87,61 +107,80 @@ impl Column {
     /// Removes all values of `rows` by scanning the whole column.
     pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) {
         self.doc_values.invalidate();
+        self.empty_rows.take();
         self.false_rows.remove_all(rows);
         self.true_rows.remove_all(rows);
         self.texts.map_rows(|row| (!rows.contains(row)).then_some(row));
         self.integers.remove_all(rows);
         self.floats.remove_all(rows);
-        self.number_lists
-            .members
-            .map_rows(|row| (!rows.contains(row)).then_some(row));
+        self.number_lists.map_rows(|row| (!rows.contains(row)).then_some(row));
         self.times.remove_all(rows);
         self.present.remove_all(rows);
     }
 
-    pub(super) fn present_rows(&self) -> RoaringBitmap {
-        self.present.to_bitmap()
-    }
-
-    /// Returns the rows whose value equals `value`. `row_count` must be greater than every row.
-    pub(super) fn equal_to(&self, value: &AttributeValue, row_count: usize) -> RoaringBitmap {
-        match &value.kind {
-            Some(Kind::StringValue(text)) => self.texts.rows_equal_to(text),
-            Some(Kind::BoolValue(false)) => self.false_rows.to_bitmap(),
-            Some(Kind::BoolValue(true)) => self.true_rows.to_bitmap(),
-            _ => Scalar::from_value(value)
-                .map(|scalar| self.in_bounds(&Bounds::equal_to(scalar), row_count))
-                .unwrap_or_default(),
+    /// Finds the values within `bounds`, without visiting them. `row_count` must be greater than every row.
+    pub(super) fn locate(&self, bounds: Bounds, row_count: usize) -> ValueRange {
+        let integers = self.integers.locate(|n| compare(&bounds, Scalar::Integer(n)));
+        let floats = self.floats.locate(|x| compare(&bounds, Scalar::Float(x)));
+        let times = self.times.locate(|time| compare(&bounds, Scalar::Time(time)));
+        let members = self.number_lists.estimate_range(|x| compare(&bounds, Scalar::Float(x)));
+        let singles = Estimate::of_slice(integers.len() + floats.len() + times.len(), row_count);
+        ValueRange {
+            bounds,
+            integers,
+            floats,
+            times,
+            estimate: [singles, members].into_iter().sum(),
         }
     }
 
-    /// Returns the rows whose value is in `range`. `row_count` must be greater than every row.
-    pub(super) fn in_range(&self, range: &RangeCondition, row_count: usize) -> RoaringBitmap {
-        Bounds::from_condition(range)
-            .map(|bounds| self.in_bounds(&bounds, row_count))
-            .unwrap_or_default()
+    /// Returns the rows with a value in `range`. `row_count` must be greater than every row.
+    pub(super) fn rows_in(&self, range: &ValueRange, row_count: usize) -> RoaringBitmap {
+        self.integers.rows_in(&range.integers, row_count)
+            | self.floats.rows_in(&range.floats, row_count)
+            | self.number_lists.in_range(|x| compare(&range.bounds, Scalar::Float(x)))
+            | self.times.rows_in(&range.times, row_count)
     }
 
-    fn in_bounds(&self, bounds: &Bounds, row_count: usize) -> RoaringBitmap {
-        // Numbers and timestamps are not comparable with each other. Values of the wrong type are treated as above the
-        // range, so that none of them match.
-        let compare = |value: Scalar| bounds.compare(value).unwrap_or(Ordering::Greater);
-        self.integers
-            .in_range(row_count, |integer| compare(Scalar::Integer(integer)))
-            | self.floats.in_range(row_count, |float| compare(Scalar::Float(float)))
-            | self.number_lists.in_range(|float| compare(Scalar::Float(float)))
-            | self.times.in_range(row_count, |time| compare(Scalar::Time(time)))
+    /// Returns the rows that have the attribute, but no indexed value. `row_count` must be greater than every row.
+    pub(super) fn rows_with_empty_lists(&self, row_count: usize) -> &RoaringBitmap {
+        self.empty_rows.get_or_init(|| {
+            &*self.present.as_bitmap()
+                - self.integers.all_rows(row_count)
+                - self.floats.all_rows(row_count)
+                - self.times.all_rows(row_count)
+                - self.number_lists.all_rows()
+                - union(self.texts.strings.iter().map(|(_, rows)| rows))
+                - &*self.false_rows.as_bitmap()
+                - &*self.true_rows.as_bitmap()
+        })
+    }
+
+    /// Estimates the dictionaries of strings and of list members.
+    pub(super) fn dictionary_extents(&self) -> [Extent; 2] {
+        [&self.texts.strings, &self.number_lists.members].map(|dictionary| dictionary.extent(|_| Ordering::Equal))
+    }
+
+    /// Estimates the mean number of members of a value. It is at least 1.
+    pub(super) fn mean_member_count(&self) -> f64 {
+        let members: f64 = self
+            .dictionary_extents()
+            .iter()
+            .map(|extent| extent.postings.rows)
+            .sum();
+        (members / self.present.len().max(1) as f64).max(1.0)
     }
 
     /// Replaces each row with `row_map[row]`, and drops the rows without a mapping.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
         self.doc_values.invalidate();
+        self.empty_rows.take();
         self.false_rows.renumber(row_map);
         self.true_rows.renumber(row_map);
         self.texts.map_rows(|row| *row_map.get(row as usize)?);
         self.integers.renumber(row_map);
         self.floats.renumber(row_map);
-        self.number_lists.members.map_rows(|row| *row_map.get(row as usize)?);
+        self.number_lists.map_rows(|row| *row_map.get(row as usize)?);
         self.times.renumber(row_map);
         self.present.renumber(row_map);
     }
@@ -153,8 +192,24 @@ impl Column {
             + postings.map(PostingList::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()
-            + self.number_lists.members.memory_bytes()
+            + self.number_lists.memory_bytes()
             + self.times.memory_bytes()
             + self.doc_values.memory_bytes()
+            + self.empty_rows.get().map_or(0, RoaringBitmap::serialized_size)
+    }
+}
+
+/// Compares `value` with `bounds`. Numbers and timestamps are not comparable with each other. Values of the wrong type
+/// are treated as above the range, so that none of them match.
+fn compare(bounds: &Bounds, value: Scalar) -> Ordering {
+    bounds.compare(value).unwrap_or(Ordering::Greater)
+}
+
+fn has_no_members(value: &AttributeValue) -> bool {
+    match &value.kind {
+        None => true,
+        Some(Kind::StringListValue(list)) => list.values.is_empty(),
+        Some(Kind::NumberListValue(list)) => list.values.is_empty(),
+        Some(_) => false,
     }
 }

@@ -40,6 +40,11 @@ impl Columns {
         self.unpacked.keys().chain(self.packed.keys()).cloned().collect()
     }
 
+    /// Iterates over the names in the order of [`Columns::names`], without copying them.
+    pub(super) fn iter_names(&self) -> impl Iterator<Item = &str> {
+        self.unpacked.keys().chain(self.packed.keys()).map(|name| &**name)
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<Cow<'_, Column>> {
         match self.unpacked.get(name) {
             Some(column) => Some(Cow::Borrowed(column.as_ref())),

@@ -4,30 +4,35 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
-use std::hash::Hash;
 
 use omma_common::attribute_keys::{CountKey, StringDigest, string_digest};
-use omma_proto::attributes::exact_integer;
+use omma_common::limits::MAX_PREFIX_BYTES;
+use omma_proto::attributes::string;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Period};
-use prost_types::Timestamp;
 
-use super::bounds::Time;
+use self::scalars::ScalarCounts;
 use super::column::Column;
-use super::keys::Keys;
-use super::sorted_values::SortedValues;
-use super::{AttributeIndex, Selection};
+use super::cost::{self, Cost};
+use super::dictionary::Rows;
+use super::row_values::RowValues;
+use super::texts::digest_from_key;
+use super::{AttributeIndex, RecordStore, Selection};
+
+mod scalars;
 
 /// While values are counted, the list of counts is cut back to the `limit` most frequent values whenever it grows
 /// beyond about `PRUNE_FACTOR * limit` entries.
 const PRUNE_FACTOR: usize = 2;
+/// The cost of counting one member of a row's value in a hash table.
+const COUNTED_MEMBER: Cost = 100.0;
 
 /// The value of a facet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FacetValue {
-    /// A value that the index stores in full.
+    /// The value itself.
     Inline(AttributeValue),
-    /// A reference to a string. The index truncates long strings, so the caller must load the record and call
+    /// A reference to a long string. The index truncates it, so the caller must load the record and call
     /// [`FacetValue::resolve_string`].
     StringRef {
         /// The key of a record that has the string.
@@ -59,176 +64,215 @@ impl FacetValue {
     }
 }
 
+/// What a facet counts.
+#[derive(Clone, Copy)]
+pub struct FacetOptions<'a> {
+    /// The attribute whose values are counted.
+    pub attribute: &'a str,
+    /// The records to count. The index must not have changed since the selection was computed.
+    pub selection: &'a Selection,
+    /// Timestamps are rounded down to the start of this period.
+    pub period: Period,
+    /// Lets the long strings of a small selection be counted without walking their column.
+    pub records: Option<&'a dyn RecordStore>,
+}
+
+impl<'a> FacetOptions<'a> {
+    /// Returns the options to count the exact values of `attribute`.
+    pub fn new(attribute: &'a str, selection: &'a Selection) -> Self {
+        Self {
+            attribute,
+            selection,
+            period: Period::Unspecified,
+            records: None,
+        }
+    }
+}
+
+/// A distinct value of the selected records.
+struct Count<'a> {
+    key: CountKey,
+    records: u64,
+    value: Counted<'a>,
+}
+
+enum Counted<'a> {
+    Value(AttributeValue),
+    /// An entry of the dictionary of strings. It is only copied if it is returned.
+    String(&'a [u8], Rows<'a>),
+}
+
+impl Count<'_> {
+    fn from_value(value: AttributeValue, records: u64) -> Self {
+        Self {
+            key: CountKey::new(&value),
+            records,
+            value: Counted::Value(value),
+        }
+    }
+
+    fn rank(&self) -> (Reverse<u64>, CountKey) {
+        (Reverse(self.records), self.key)
+    }
+
+    fn into_facet(self, selection: &Selection) -> Option<(FacetValue, u64)> {
+        let value = match self.value {
+            Counted::Value(value) => FacetValue::Inline(value),
+            Counted::String(key, _) if key.len() <= MAX_PREFIX_BYTES => {
+                FacetValue::Inline(string(String::from_utf8_lossy(key)))
+            }
+            Counted::String(key, rows) => FacetValue::StringRef {
+                record_key: selection.keys.key(rows.first_in(&selection.rows)?),
+                digest: digest_from_key(key),
+            },
+        };
+        Some((value, self.records))
+    }
+}
+
 impl AttributeIndex {
-    /// Returns the `limit` most frequent values of `attribute` with their counts, and whether more values exist.
-    ///
-    /// Timestamps are rounded down to the start of their `period`. The index must not have changed since `selection`
-    /// was computed.
-    pub fn facet_counts(
-        &self,
-        attribute: &str,
-        selection: &Selection,
-        period: Period,
-        limit: usize,
-    ) -> (Vec<(FacetValue, u64)>, bool) {
-        let Some(column) = self.columns.get(attribute) else {
+    /// Returns the `limit` most frequent values with their counts, and whether more values exist.
+    pub fn facet_counts(&self, options: FacetOptions<'_>, limit: usize) -> (Vec<(FacetValue, u64)>, bool) {
+        let Some(column) = self.columns.get(options.attribute) else {
             return (Vec::new(), false);
         };
-        let keep_most_frequent = |counts: &mut Vec<(FacetValue, u64)>| {
+        let keep_most_frequent = |counts: &mut Vec<Count<'_>>| {
             if counts.len() > limit {
-                counts.select_nth_unstable_by_key(limit, |(value, count)| (Reverse(*count), value.key()));
+                counts.select_nth_unstable_by_key(limit, Count::rank);
                 counts.truncate(limit);
             }
         };
 
         let mut counts = Vec::new();
         let mut distinct_count = 0;
-        for facet in column_counts(&column, selection, period, &self.keys) {
-            counts.push(facet);
+        self.for_each_count(&column, options, |count| {
+            counts.push(count);
             distinct_count += 1;
             // Pruning from time to time bounds the memory for attributes with many distinct strings.
             if counts.len() / PRUNE_FACTOR > limit {
                 keep_most_frequent(&mut counts);
             }
-        }
+        });
 
         keep_most_frequent(&mut counts);
-        counts.sort_by_cached_key(|(value, count)| (Reverse(*count), value.key()));
-        (counts, distinct_count > limit)
+        counts.sort_unstable_by_key(Count::rank);
+        let facets = counts
+            .into_iter()
+            .filter_map(|count| count.into_facet(options.selection));
+        (facets.collect(), distinct_count > limit)
     }
 
     /// Like [`AttributeIndex::facet_counts`], but returns the values with these `keys`, in the same order. Values that
     /// no selected record has are left out.
     pub fn facet_counts_of(
         &self,
-        attribute: &str,
-        selection: &Selection,
-        period: Period,
+        options: FacetOptions<'_>,
         keys: impl Iterator<Item = CountKey>,
     ) -> Vec<(FacetValue, u64)> {
-        let Some(column) = self.columns.get(attribute) else {
+        let Some(column) = self.columns.get(options.attribute) else {
             return Vec::new();
         };
         let positions: HashMap<CountKey, usize> = keys.zip(0..).collect();
-        let by_position: BTreeMap<_, _> = column_counts(&column, selection, period, &self.keys)
-            .filter_map(|(value, count)| Some((*positions.get(&value.key())?, (value, count))))
-            .collect();
-        by_position.into_values().collect()
+        let mut by_position = BTreeMap::new();
+        self.for_each_count(&column, options, |count| {
+            if let Some(position) = positions.get(&count.key) {
+                by_position.insert(*position, count);
+            }
+        });
+        let counts = by_position.into_values();
+        counts.filter_map(|count| count.into_facet(options.selection)).collect()
     }
-}
 
-/// Iterates over each distinct value of the selected records, with its count.
-fn column_counts(
-    column: &Column,
-    selection: &Selection,
-    period: Period,
-    keys: &Keys,
-) -> impl Iterator<Item = (FacetValue, u64)> {
-    let selected_rows = &selection.rows;
-    let is_selected = |row: u32| selected_rows.contains(row);
-
-    let booleans = [(false, &column.false_rows), (true, &column.true_rows)]
-        .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected_rows)))
-        .into_iter()
-        .filter(|(_, count)| *count > 0);
-    let times = count_by_period(&column.times, is_selected, period)
-        .into_iter()
-        .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
-
-    let strings = column.texts.strings.iter().filter_map(|(dictionary_key, rows)| {
-        let (count, first_row) = rows.intersection_len_and_first(selected_rows);
-        let value = FacetValue::StringRef {
-            record_key: keys.key(first_row?),
-            digest: super::texts::digest_from_key(dictionary_key),
+    /// Returns the distinct integer values of `attribute` among the selected records, in ascending order. The index
+    /// must not have changed since `selection` was computed.
+    pub fn distinct_integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
+        let Some(column) = self.columns.get(attribute).filter(|_| !selection.is_empty()) else {
+            return Vec::new();
         };
-        Some((value, count))
-    });
-
-    booleans
-        .chain(number_counts(column, selection))
-        .chain(times)
-        .map(|(kind, count)| (FacetValue::Inline(AttributeValue { kind: Some(kind) }), count))
-        .chain(strings)
-}
-
-/// Counts the selected records for each number, including the members of lists. Whole members count as integers, and
-/// so do whole floats if the same integer occurs.
-fn number_counts(column: &Column, selection: &Selection) -> impl Iterator<Item = (Kind, u64)> {
-    let is_selected = |row: u32| selection.rows.contains(row);
-    let mut integers = count_by(&column.integers, is_selected, |integer| integer);
-    // Floats are not hashable, so they are grouped by their bits. Adding 0.0 puts -0.0 in the same group as 0.0.
-    let mut floats = count_by(&column.floats, is_selected, |float| (float.0 + 0.0).to_bits());
-
-    for (member, rows) in column.number_lists.iter() {
-        let (count, _) = rows.intersection_len_and_first(&selection.rows);
-        if count == 0 {
-            continue;
+        let row_values = self.selected_values(&column, FacetOptions::new(attribute, selection), 0.0);
+        let mut values = Vec::new();
+        if row_values.is_cheaper_than(column.integers.max_len() as f64 * cost::PROBE) {
+            row_values.for_each(|_, value| {
+                if let Some(Kind::IntegerValue(n)) = value.kind {
+                    values.push(n);
+                }
+            });
+        } else {
+            let selected = column.integers.iter().filter(|(_, row)| selection.rows.contains(*row));
+            values.extend(selected.map(|(value, _)| value));
         }
-        match exact_integer(member) {
-            Some(integer) => *integers.entry(integer).or_default() += count,
-            None => *floats.entry(member.to_bits()).or_default() += count,
+
+        // A column yields two sorted runs: its main list and its buffer of recent inserts. The stable sort detects the
+        // runs, and merges them in linear time.
+        values.sort();
+        values.dedup();
+        values
+    }
+
+    fn selected_values<'a>(
+        &'a self,
+        column: &'a Column,
+        options: FacetOptions<'a>,
+        cost_per_value: Cost,
+    ) -> RowValues<'a> {
+        RowValues {
+            index: self,
+            records: options.records,
+            attribute: options.attribute,
+            column,
+            rows: &options.selection.rows,
+            cost_per_value,
         }
     }
 
-    floats.retain(|bits, count| {
-        let Some(total) = exact_integer(f64::from_bits(*bits)).and_then(|integer| integers.get_mut(&integer)) else {
-            return true;
-        };
-        *total += *count;
-        false
-    });
+    /// Calls `visit` with each distinct value of the selected records.
+    fn for_each_count<'a>(&self, column: &'a Column, options: FacetOptions<'_>, mut visit: impl FnMut(Count<'a>)) {
+        let selected = &options.selection.rows;
+        if selected.is_empty() {
+            return;
+        }
 
-    let floats = floats
-        .into_iter()
-        .map(|(bits, count)| (Kind::FloatValue(f64::from_bits(bits)), count));
-    integers
-        .into_iter()
-        .map(|(integer, count)| (Kind::IntegerValue(integer), count))
-        .chain(floats)
-}
+        let mut scalars = ScalarCounts::new(options.period);
+        let row_values = self.selected_values(column, options, COUNTED_MEMBER * column.mean_member_count());
+        if row_values.is_cheaper_than(column_cost(column, options.selection)) {
+            let mut strings: HashMap<String, u64> = HashMap::new();
+            let mut count_string = |text| *strings.entry(text).or_default() += 1;
+            row_values.for_each(|_, value| match value.kind {
+                Some(Kind::StringValue(text)) => count_string(text),
+                Some(Kind::StringListValue(list)) => list.values.into_iter().for_each(&mut count_string),
+                _ => scalars.add_value(&value),
+            });
+            for (text, records) in strings {
+                visit(Count::from_value(string(text), records));
+            }
+        } else {
+            scalars.add_column(column, selected);
+            for (key, rows) in column.texts.strings.iter() {
+                let records = rows.intersection_len(selected);
+                if records > 0 {
+                    visit(Count {
+                        key: CountKey::from_digest(digest_from_key(key)),
+                        records,
+                        value: Counted::String(key, rows),
+                    });
+                }
+            }
+        }
 
-fn count_by_period(
-    times: &SortedValues<Time>,
-    is_selected: impl Fn(u32) -> bool,
-    period: Period,
-) -> HashMap<Time, u64> {
-    const SECONDS_PER_DAY: i64 = 24 * 60 * 60;
-    if period == Period::Unspecified {
-        return count_by(times, is_selected, |time| time);
-    }
-
-    // Calendar conversions are slow, so the timestamps are grouped by day first.
-    let start_of_day = |(seconds, _): Time| seconds.saturating_sub(seconds.rem_euclid(SECONDS_PER_DAY));
-    let counts_by_day = count_by(times, is_selected, start_of_day);
-
-    let mut counts = HashMap::new();
-    for (seconds, count) in counts_by_day {
-        let rfc3339 = Timestamp { seconds, nanos: 0 }.to_string();
-        // Keep the `YYYY-MM` or `YYYY` prefix of the date.
-        let first_day = match period {
-            Period::Month => format!("{rfc3339:.7}-01"),
-            Period::Year => format!("{rfc3339:.4}-01-01"),
-            _ => rfc3339,
-        };
-        let period_start = first_day.parse().map_or(seconds, |start: Timestamp| start.seconds);
-        *counts.entry((period_start, 0)).or_default() += count;
-    }
-    counts
-}
-
-/// Groups the selected rows by `bucket_of(value)`, and counts the rows in each bucket.
-fn count_by<T: Ord + Copy, K: Hash + Eq>(
-    values: &SortedValues<T>,
-    is_selected: impl Fn(u32) -> bool,
-    bucket_of: impl Fn(T) -> K,
-) -> HashMap<K, u64> {
-    let mut counts = HashMap::new();
-    for (value, row) in values.iter() {
-        if is_selected(row) {
-            *counts.entry(bucket_of(value)).or_default() += 1;
+        for (value, records) in scalars.finish() {
+            visit(Count::from_value(value, records));
         }
     }
-    counts
+}
+
+/// Estimates the cost of counting the values of `selection` by walking the whole column.
+fn column_cost(column: &Column, selection: &Selection) -> Cost {
+    let probe_cost = selection.len() as f64 * cost::PROBE;
+    let dictionaries = column
+        .dictionary_extents()
+        .map(|extent| extent.keys * cost::DICTIONARY_KEY + extent.postings.cost.min(extent.keys * probe_cost));
+    let sorted_len = column.integers.max_len() + column.floats.max_len() + column.times.max_len();
+    sorted_len as f64 * cost::PROBE + dictionaries.iter().sum::<Cost>()
 }
 
 #[cfg(test)]
@@ -255,7 +299,14 @@ mod tests {
             (Period::Month, "1969-12-01", 3),
             (Period::Year, "1969-01-01", 4),
         ] {
-            let (counts, _) = index.facet_counts("a", &index.select(&Filter::default()), period, 1);
+            let all = index.select(&Filter::default());
+            let (counts, _) = index.facet_counts(
+                FacetOptions {
+                    period,
+                    ..FacetOptions::new("a", &all)
+                },
+                1,
+            );
             assert_eq!(counts, [(FacetValue::Inline(time(period_start)), count)]);
         }
     }
@@ -263,9 +314,11 @@ mod tests {
     #[test]
     fn values_of_removed_records_are_not_counted() {
         let mut index = AttributeIndex::default();
-        let list = strings(["red", "blue"]);
+        // Only long strings are returned as references.
+        let [red, blue] = ["red", "blue"].map(|color| color.repeat(MAX_PREFIX_BYTES));
+        let list = strings([&red, &blue]);
         let values = [
-            string("red"),
+            string(&red),
             list.clone(),
             integer(5),
             float(-0.0),
@@ -278,7 +331,7 @@ mod tests {
         }
         index.remove(7);
         let selection = index.select(&Filter::default());
-        let (counts, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 9);
+        let (counts, truncated) = index.facet_counts(FacetOptions::new("a", &selection), 9);
         assert!(!truncated);
         assert_eq!(
             counts.iter().map(|(_, count)| count).collect::<Vec<_>>(),
@@ -289,14 +342,14 @@ mod tests {
             .filter_map(|(value, _)| value.resolve_string(&list))
             .collect();
         assert!(
-            texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2,
+            texts.contains(&red.as_str()) && texts.contains(&blue.as_str()) && texts.len() == 2,
             "{counts:?}"
         );
-        let (top_counts, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 1);
+        let (top_counts, truncated) = index.facet_counts(FacetOptions::new("a", &selection), 1);
         assert_eq!((top_counts.len(), top_counts[0].1, truncated), (1, 2, true));
         assert!(
             index
-                .facet_counts("other", &selection, Period::Unspecified, 1)
+                .facet_counts(FacetOptions::new("other", &selection), 1)
                 .0
                 .is_empty()
         );

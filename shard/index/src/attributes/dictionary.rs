@@ -7,12 +7,15 @@
 //!
 //! A *row* is the dense number that identifies a record within the attribute index.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 
-use roaring::RoaringBitmap;
+use omma_cluster::attribute_order::Direction;
+use roaring::{MultiOps, RoaringBitmap};
 
+use super::cost::{self, Estimate, count_visits};
 use super::posting::bitmap_bytes;
-use super::{ALLOCATION_OVERHEAD_BYTES, hash_table_bytes};
+use super::{ALLOCATION_OVERHEAD_BYTES, hash_table_bytes, row_sets};
 
 /// The maximum length of a key, which must fit into one byte.
 pub(super) const MAX_KEY_BYTES: usize = u8::MAX as usize;
@@ -22,6 +25,8 @@ const MAX_BLOCK_BYTES: usize = if cfg!(test) { 64 } else { 1024 };
 const MAX_INLINE_ROWS: usize = if cfg!(test) { 5 } else { 128 };
 /// The spare capacity that a block gets when it grows. Doubling the capacity would waste too much memory.
 const GROWTH_BYTES: usize = 64;
+/// A range of keys is estimated from this many blocks, in addition to the first and the last one.
+const SAMPLED_BLOCKS: usize = 4;
 
 /// The rows of a key.
 #[derive(Clone, Copy)]
@@ -38,7 +43,9 @@ impl<'a> Rows<'a> {
             Self::Bitmap(bitmap) => (&[][..], Some(bitmap)),
         };
         let inline_rows = inline.iter().map(|row| u32::from_le_bytes(*row));
-        inline_rows.chain(bitmap.into_iter().flatten())
+        inline_rows
+            .chain(bitmap.into_iter().flatten())
+            .inspect(|_| count_visits(1))
     }
 
     pub(super) fn len(self) -> u64 {
@@ -48,39 +55,89 @@ impl<'a> Rows<'a> {
         }
     }
 
+    pub(super) fn contains(self, row: u32) -> bool {
+        match self {
+            Self::Bitmap(bitmap) => bitmap.contains(row),
+            Self::Inline(inline) => inline
+                .binary_search_by_key(&row, |row| u32::from_le_bytes(*row))
+                .is_ok(),
+        }
+    }
+
+    /// Estimates one pass over the rows.
+    pub(super) fn estimate(self) -> Estimate {
+        match self {
+            Self::Bitmap(bitmap) => row_sets::estimate(bitmap),
+            Self::Inline(inline) => Estimate {
+                rows: inline.len() as f64,
+                cost: inline.len() as f64 * cost::PROBE,
+            },
+        }
+    }
+
     /// Counts the rows that are also in `other`.
     pub(super) fn intersection_len(self, other: &RoaringBitmap) -> u64 {
         match self {
-            Self::Bitmap(bitmap) => bitmap.intersection_len(other),
+            Self::Bitmap(bitmap) => row_sets::intersection_len(bitmap, other),
             Self::Inline(_) => self.iter().filter(|row| other.contains(*row)).count() as u64,
         }
     }
 
-    /// Returns the number of rows that are also in `other`, and the first of these rows.
-    pub(super) fn intersection_len_and_first(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
-        let count = self.intersection_len(other);
-        let first = if count > 0 {
-            self.iter().find(|row| other.contains(*row))
-        } else {
-            None
-        };
-        (count, first)
+    /// Returns the first row that is also in `other`.
+    pub(super) fn first_in(self, other: &RoaringBitmap) -> Option<u32> {
+        match self {
+            Self::Bitmap(bitmap) if other.len() < bitmap.len() => other.iter().find(|row| bitmap.contains(*row)),
+            _ => self.iter().find(|row| other.contains(*row)),
+        }
     }
 }
 
 /// Returns the union of several sets of rows.
 pub(super) fn union<'a>(sets: impl IntoIterator<Item = Rows<'a>>) -> RoaringBitmap {
-    let mut bitmap_rows = RoaringBitmap::new();
+    let mut bitmaps = Vec::new();
     let mut inline_rows = Vec::new();
     for rows in sets {
         match rows {
-            Rows::Bitmap(bitmap) => bitmap_rows |= bitmap,
+            Rows::Bitmap(bitmap) => bitmaps.push(bitmap),
             Rows::Inline(_) => inline_rows.extend(rows.iter()),
         }
     }
 
     inline_rows.sort_unstable();
-    bitmap_rows | inline_rows.into_iter().collect::<RoaringBitmap>()
+    bitmaps.union() | inline_rows.into_iter().collect::<RoaringBitmap>()
+}
+
+/// Returns the rows in `scope` that are in any of `sets`, without copying the sets that are larger than the scope.
+pub(super) fn union_within<'a>(sets: impl IntoIterator<Item = Rows<'a>>, scope: &RoaringBitmap) -> RoaringBitmap {
+    let scope_len = scope.len();
+    let mut parts = Vec::new();
+    let small_sets = sets.into_iter().filter(|rows| match rows {
+        Rows::Bitmap(bitmap) if bitmap.len() > scope_len => {
+            parts.push(row_sets::intersection(bitmap, scope));
+            false
+        }
+        _ => true,
+    });
+    let rows = row_sets::restrict(union(small_sets), scope);
+    parts.into_iter().chain([rows]).union()
+}
+
+/// The estimated size of a range of keys.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Extent {
+    pub(super) keys: f64,
+    /// The sum over the rows of all keys.
+    pub(super) postings: Estimate,
+}
+
+impl Extent {
+    /// Estimates the union of the rows.
+    pub(super) fn estimate(self) -> Estimate {
+        Estimate {
+            cost: self.keys * cost::DICTIONARY_KEY + self.postings.cost,
+            ..self.postings
+        }
+    }
 }
 
 /// A parsed entry of a block.
@@ -101,6 +158,7 @@ fn entries(block: &[u8], mut offset: usize) -> impl Iterator<Item = Entry<'_>> {
         let row_count = usize::from(block[key_end]);
         let end = key_end + 1 + 4 * row_count;
         offset = end;
+        count_visits(1);
 
         Some(Entry {
             key: &block[start + 1..key_end],
@@ -155,6 +213,45 @@ impl Dictionary {
         Rows::Inline(entry.rows)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.blocks.is_empty()
+    }
+
+    /// Counts the leading blocks whose first keys satisfy `predicate`.
+    fn count_blocks(&self, predicate: impl Fn(&[u8]) -> bool) -> usize {
+        let first_key_matches = |block: &Vec<u8>| entries(block, 0).next().is_some_and(|entry| predicate(entry.key));
+        self.blocks.partition_point(first_key_matches)
+    }
+
+    /// Estimates a range of keys from a sample. `compare` returns `Less` for a key below the range, `Equal` inside it,
+    /// and `Greater` above it.
+    pub(super) fn extent(&self, compare: impl Fn(&[u8]) -> Ordering) -> Extent {
+        let start = self.count_blocks(|key| compare(key).is_lt()).saturating_sub(1);
+        let end = self.count_blocks(|key| compare(key).is_le()).max(start);
+        let mut extent = Extent::default();
+        let mut add_block = |block: &[u8], weight: f64| {
+            for entry in entries(block, 0).filter(|entry| compare(entry.key).is_eq()) {
+                let posting = self.rows(&entry).estimate();
+                extent.keys += weight;
+                extent.postings.rows += weight * posting.rows;
+                extent.postings.cost += weight * posting.cost;
+            }
+        };
+
+        match &self.blocks[start..end] {
+            [] => {}
+            [only] => add_block(only, 1.0),
+            [first, inner @ .., last] => {
+                add_block(first, 1.0);
+                add_block(last, 1.0);
+                for part in inner.chunks(inner.len().div_ceil(SAMPLED_BLOCKS).max(1)) {
+                    add_block(&part[part.len() / 2], part.len() as f64);
+                }
+            }
+        }
+        extent
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<Rows<'_>> {
         self.find(key).entry.map(|entry| self.rows(&entry))
     }
@@ -181,8 +278,7 @@ impl Dictionary {
         &self,
         is_before_start: impl Fn(&[u8]) -> bool,
     ) -> impl Iterator<Item = (&[u8], Rows<'_>)> {
-        let starts_before = |block: &Vec<u8>| entries(block, 0).next().is_some_and(|entry| is_before_start(entry.key));
-        let first_block = self.blocks.partition_point(starts_before).saturating_sub(1);
+        let first_block = self.count_blocks(&is_before_start).saturating_sub(1);
         self.blocks[first_block..]
             .iter()
             .flat_map(|block| entries(block, 0))
@@ -190,13 +286,22 @@ impl Dictionary {
             .map(|entry| (entry.key, self.rows(&entry)))
     }
 
-    /// Iterates in descending order over all keys, with their rows.
-    pub(super) fn iter_rev(&self) -> impl Iterator<Item = (&[u8], Rows<'_>)> {
-        self.blocks
+    /// Like [`Dictionary::iter_after`], but in either direction.
+    pub(super) fn iter_in<'a>(
+        &'a self,
+        direction: Direction,
+        is_before_start: impl Fn(&[u8]) -> bool + 'a,
+    ) -> Box<dyn Iterator<Item = (&'a [u8], Rows<'a>)> + 'a> {
+        if direction == Direction::Ascending {
+            return Box::new(self.iter_after(is_before_start));
+        }
+        let blocks = &self.blocks[..self.count_blocks(|key| !is_before_start(key))];
+        let descending = blocks
             .iter()
             .flat_map(|block| entries(block, 0).collect::<Vec<_>>())
             .rev()
-            .map(|entry| (entry.key, self.rows(&entry)))
+            .skip_while(move |entry| is_before_start(entry.key));
+        Box::new(descending.map(|entry| (entry.key, self.rows(&entry))))
     }
 
     /// Iterates over the rows of each key that begins with `prefix`.
@@ -265,6 +370,13 @@ impl Dictionary {
         true
     }
 
+    /// Like [`Dictionary::push`], but does not check the key.
+    pub(super) fn append(&mut self, key: &[u8], rows: &[u32]) {
+        let last_block = self.blocks.len().saturating_sub(1);
+        let end = self.blocks.last().map_or(0, Vec::len);
+        self.write(last_block, end..end, key, rows);
+    }
+
     /// Replaces the bytes `range` of a block with an entry for `key`, or with nothing if `rows` is empty.
     fn write(&mut self, block_index: usize, range: std::ops::Range<usize>, key: &[u8], rows: &[u32]) {
         let mut inline_rows = rows;
@@ -322,10 +434,7 @@ impl Dictionary {
         for (key, rows) in self.iter() {
             mapped_rows.clear();
             mapped_rows.extend(rows.iter().filter_map(&new_row));
-
-            let last_block = mapped.blocks.len().saturating_sub(1);
-            let end = mapped.blocks.last().map_or(0, Vec::len);
-            mapped.write(last_block, end..end, key, &mapped_rows);
+            mapped.append(key, &mapped_rows);
         }
         *self = mapped;
     }

@@ -1,7 +1,7 @@
-//! Doc values: the ID and the attribute values of a given record, for boosts, facets, sorting and collapsing.
+//! Doc values: the ID and the attribute values of a given record, for small reads, boosts, facets and sorting.
 //!
 //! A [`Column`] maps values to rows. Its doc values are the inverse mapping. Like fielddata in Elasticsearch, they are
-//! built from the column when a search first needs them, so other attributes cost no memory. Writes then keep them up
+//! built from the column when a read first needs them, so other attributes cost no memory. Writes then keep them up
 //! to date. They are dropped when the rows are renumbered, and are not part of checkpoints.
 
 mod table;
@@ -14,6 +14,7 @@ use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 use prost_types::Timestamp;
+use roaring::RoaringBitmap;
 
 use self::table::Table;
 use super::AttributeIndex;
@@ -137,8 +138,16 @@ impl AttributeIndex {
         let Some(column) = self.columns.get(attribute) else {
             return ColumnValues::default();
         };
-        let build = || ColumnValues::from_column(&column, self.keys.len());
-        column.doc_values.0.get_or_init(build).clone()
+        column.doc_values(self.keys.len()).clone()
+    }
+}
+
+impl Column {
+    /// Returns the doc values, and builds them if necessary. `row_count` must be greater than every row.
+    pub(super) fn doc_values(&self, row_count: usize) -> &ColumnValues {
+        self.doc_values
+            .0
+            .get_or_init(|| ColumnValues::from_column(self, row_count))
     }
 }
 
@@ -159,7 +168,7 @@ impl LazyDocValues {
         }
     }
 
-    /// Drops the doc values. The next search that needs them builds them again.
+    /// Drops the doc values. The next read that needs them builds them again.
     pub(super) fn invalidate(&mut self) {
         self.0.take();
     }
@@ -206,6 +215,22 @@ impl ColumnValues {
         DocValue::from_entry(self.0.get(row))
     }
 
+    /// Whether the value of `row` is [`DocValue::Unknown`].
+    pub(super) fn is_unknown(&self, row: u32) -> bool {
+        self.0.get(row).is_some_and(<[u8]>::is_empty)
+    }
+
+    /// Calls `visit` with each of `rows` in ascending order, and its value.
+    pub(super) fn for_each(&self, rows: &RoaringBitmap, mut visit: impl FnMut(u32, DocValue)) {
+        let batch: Vec<_> = rows.iter().map(Some).collect();
+        let mut rows = rows.iter();
+        self.0.for_each(&batch, |entry| {
+            if let Some(row) = rows.next() {
+                visit(row, DocValue::from_entry(entry));
+            }
+        });
+    }
+
     pub(super) fn map_batch<T>(&self, batch: &RowBatch, convert: impl Fn(DocValue) -> T) -> Vec<T> {
         let mut results = Vec::with_capacity(batch.rows.len());
         self.0
@@ -220,7 +245,7 @@ fn uninvert(column: &Column, row_count: usize) -> impl Iterator<Item = (u32, Vec
     // The work for a rare attribute must not depend on the size of the index, because a packed column repeats it.
     let is_sparse = column.present.len() * SPARSE_DIVISOR < row_count as u64;
     let covered_rows: Vec<u32> = if is_sparse {
-        column.present_rows().iter().collect()
+        column.present.as_bitmap().iter().collect()
     } else {
         (0..row_count as u32).collect()
     };
@@ -241,7 +266,7 @@ fn uninvert(column: &Column, row_count: usize) -> impl Iterator<Item = (u32, Vec
     };
 
     for (value, rows) in [(false, &column.false_rows), (true, &column.true_rows)] {
-        for row in rows.to_bitmap() {
+        for row in &*rows.as_bitmap() {
             append(row, &boolean(value));
         }
     }
@@ -279,7 +304,7 @@ fn uninvert(column: &Column, row_count: usize) -> impl Iterator<Item = (u32, Vec
 
 /// Removes the distinctions that a column does not preserve, so that a doc value is the same whether it was built from
 /// the column or written later. See [`DocValue::Known`].
-fn canonicalize(value: AttributeValue) -> AttributeValue {
+pub(super) fn canonicalize(value: AttributeValue) -> AttributeValue {
     match value.kind {
         // Adding 0.0 turns -0.0 into 0.0.
         Some(Kind::FloatValue(x)) => float(x + 0.0),

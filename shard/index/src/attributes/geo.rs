@@ -1,18 +1,19 @@
 //! Geo-radius filters. A location consists of two attributes, `NAME.latitude` and `NAME.longitude`, in degrees.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
-use std::ops::ControlFlow;
+use std::collections::BTreeMap;
 
+use omma_common::filter::{all_of, any_of, between, greater_than, less_than};
+use omma_proto::attributes::float;
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, WithinCondition};
+use omma_proto::v1::{AttributeValue, Filter, WithinCondition};
 use roaring::RoaringBitmap;
 
-use super::column::Column;
+use super::{AttributeIndex, DocValue, row_sets};
 
 /// The mean radius of the Earth.
 const EARTH_RADIUS_METERS: f64 = 6_371_008.8;
-/// Widens the band of candidate latitudes, so that rounding errors cannot exclude a match.
+const FULL_TURN_DEGREES: f64 = 360.0;
+/// Widens the bounding box, so that rounding errors cannot exclude a match.
 const MARGIN_DEGREES: f64 = 1e-6;
 
 /// Returns the names of the latitude and longitude attributes.
@@ -31,67 +32,70 @@ fn contains(circle: &WithinCondition, latitude: f64, longitude: f64) -> bool {
     latitude.abs() <= 90.0 && central_angle * EARTH_RADIUS_METERS <= circle.meters
 }
 
-/// Whether a record with these `attributes` has a location inside the circle.
-pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, AttributeValue>) -> bool {
-    let [latitude, longitude] = attribute_names(circle).map(|name| match attributes.get(&name)?.kind {
+fn degrees(value: &AttributeValue) -> Option<f64> {
+    match value.kind {
         Some(Kind::FloatValue(degrees)) => Some(degrees),
         Some(Kind::IntegerValue(degrees)) => Some(degrees as f64),
         _ => None,
-    });
+    }
+}
+
+/// Whether a record with these `attributes` has a location inside the circle.
+pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, AttributeValue>) -> bool {
+    let [latitude, longitude] = attribute_names(circle).map(|name| degrees(attributes.get(&name)?));
     latitude
         .zip(longitude)
         .is_some_and(|(latitude, longitude)| contains(circle, latitude, longitude))
 }
 
-/// Returns the rows whose locations are inside the circle.
+/// Returns ranges of both coordinates that every location inside the circle satisfies.
 ///
-/// The distance is only computed for rows in the band of latitudes that the circle covers.
-pub(super) fn rows_within<'a>(
-    circle: &WithinCondition,
-    find_column: impl Fn(&str) -> Option<Cow<'a, Column>>,
-) -> RoaringBitmap {
-    let [Some(latitudes), Some(longitudes)] = attribute_names(circle).map(|name| find_column(&name)) else {
-        return RoaringBitmap::new();
-    };
-    let radius_degrees = (circle.meters / EARTH_RADIUS_METERS).to_degrees() + MARGIN_DEGREES;
-    let min_latitude = circle.latitude - radius_degrees;
-    let max_latitude = circle.latitude + radius_degrees;
+/// See Matuschek, "Finding Points Within a Distance of a Latitude/Longitude Using Bounding Coordinates".
+pub(super) fn bounding_box(circle: &WithinCondition) -> Filter {
+    let [latitude, longitude] = attribute_names(circle);
+    let around = |name: &str, center: f64, reach: f64| between(name, float(center - reach), float(center + reach));
+    let radius = (circle.meters / EARTH_RADIUS_METERS).to_degrees() + MARGIN_DEGREES;
+    let latitudes = around(&latitude, circle.latitude, radius);
+    // A circle that contains a pole covers all longitudes.
+    if circle.latitude.abs() + radius >= 90.0 {
+        return latitudes;
+    }
 
-    // Collect the rows in the band. `visit` skips the values for which its first closure is true, and then passes the
-    // values in ascending order to its second closure, until that closure breaks.
-    let mut latitude_by_row = HashMap::new();
-    let mut add_candidate = |latitude: f64, row| {
-        latitude_by_row.insert(row, latitude);
-        if latitude > max_latitude {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
+    let sine = radius.to_radians().sin() / circle.latitude.to_radians().cos();
+    let reach = sine.min(1.0).asin().to_degrees() + MARGIN_DEGREES;
+    // The circle may cross the date line, and stored longitudes are not limited to one turn.
+    let center = circle.longitude.rem_euclid(FULL_TURN_DEGREES);
+    let ranges = [-2.0, -1.0, 0.0, 1.0].map(|turns| around(&longitude, center + turns * FULL_TURN_DEGREES, reach));
+    let outliers = [
+        less_than(&longitude, float(-FULL_TURN_DEGREES)),
+        greater_than(&longitude, float(FULL_TURN_DEGREES)),
+    ];
+    all_of([latitudes, any_of(ranges.into_iter().chain(outliers))])
+}
+
+impl AttributeIndex {
+    /// Returns the `candidates` whose locations are inside the circle.
+    pub(super) fn rows_in_circle(&self, circle: &WithinCondition, candidates: &RoaringBitmap) -> RoaringBitmap {
+        if candidates.is_empty() {
+            return RoaringBitmap::new();
         }
-    };
-    let descending = false;
-    latitudes
-        .floats
-        .visit(descending, |x| x.0 < min_latitude, |x, row| add_candidate(x.0, row));
-    latitudes.integers.visit(
-        descending,
-        |n| (n as f64) < min_latitude,
-        |n, row| add_candidate(n as f64, row),
-    );
-
-    // Most rows are not candidates, and a bitmap rules them out faster than the hash map.
-    let candidates: RoaringBitmap = latitude_by_row.keys().collect();
-    let float_longitudes = longitudes.floats.iter().map(|(x, row)| (x.0, row));
-    let integer_longitudes = longitudes.integers.iter().map(|(n, row)| (n as f64, row));
-    float_longitudes
-        .chain(integer_longitudes)
-        .filter(|(longitude, row)| candidates.contains(*row) && contains(circle, latitude_by_row[row], *longitude))
-        .map(|(_, row)| row)
-        .collect()
+        let columns = attribute_names(circle).map(|name| self.column_values(&name));
+        row_sets::filter(candidates, |row| {
+            let [latitude, longitude] = columns.each_ref().map(|column| match column.get(row) {
+                DocValue::Known(value) => degrees(&value),
+                DocValue::Unknown => None,
+            });
+            latitude
+                .zip(longitude)
+                .is_some_and(|(latitude, longitude)| contains(circle, latitude, longitude))
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::attributes::{float, integer};
+    use omma_proto::attributes::integer;
+    use omma_proto::v1::filter::Condition;
     use proptest::prelude::*;
 
     use super::*;
@@ -124,23 +128,22 @@ mod tests {
     proptest! {
         #[test]
         fn the_index_agrees_with_single_records(
-            locations in prop::collection::vec((-95.0..95.0, -180.0..180.0), 0..200),
-            (latitude, longitude, meters) in (-90.0..90.0, -180.0..180.0, 0.0..2.1e7),
+            locations in prop::collection::vec((-95.0..95.0, prop_oneof![-180.0..180.0, -800.0..800.0]), 0..200),
+            (latitude, longitude, meters) in (-90.0..90.0, -180.0..180.0, prop_oneof![0.0..2.1e7, 0.0..4e6]),
         ) {
             let circle = circle(latitude, longitude, meters);
-            let mut columns = HashMap::<String, Column>::new();
-            let mut expected = RoaringBitmap::new();
+            let mut index = AttributeIndex::default();
+            let mut expected = Vec::new();
             for (row, (north, east)) in (0..).zip(locations) {
                 let value = |degrees: f64| if row % 3 == 0 { integer(degrees as i64) } else { float(degrees) };
                 let attributes: BTreeMap<_, _> = attribute_names(&circle).into_iter().zip([north, east].map(value)).collect();
-                for (name, value) in &attributes {
-                    columns.entry(name.clone()).or_default().insert(row, value);
-                }
+                index.insert(row, &attributes);
                 if matches(&circle, &attributes) {
-                    expected.insert(row);
+                    expected.push(row);
                 }
             }
-            prop_assert_eq!(rows_within(&circle, |name| columns.get(name).map(Cow::Borrowed)), expected);
+            let selection = index.select(&Condition::Within(circle).into());
+            prop_assert_eq!(selection.keys().collect::<Vec<_>>(), expected);
         }
     }
 }

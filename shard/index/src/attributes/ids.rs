@@ -3,10 +3,9 @@
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
-use omma_common::attribute_keys::ID_ATTRIBUTE;
 use omma_common::ids::NAMESPACE_DELIMITER;
-use roaring::RoaringBitmap;
 
+use super::cost::count_visits;
 use super::{AttributeIndex, Selection};
 
 /// The number of rows per chunk.
@@ -15,7 +14,7 @@ const CHUNK_ROWS: usize = 4096;
 /// The image ID of each row. The IDs are stored in chunks, so that appending never copies more than one chunk.
 /// A clone shares all chunks until they change.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ids(Vec<Arc<Chunk>>);
+pub(super) struct Ids(Arc<Vec<Arc<Chunk>>>);
 
 #[derive(Debug, Clone, Default)]
 struct Chunk {
@@ -34,13 +33,15 @@ impl Ids {
 
     /// Appends the ID of the next row.
     pub(super) fn push(&mut self, id: &[u8]) {
-        if self.len().is_multiple_of(CHUNK_ROWS) {
-            if let Some(full_chunk) = self.0.last_mut().map(Arc::make_mut) {
+        let needs_chunk = self.len().is_multiple_of(CHUNK_ROWS);
+        let chunks = Arc::make_mut(&mut self.0);
+        if needs_chunk {
+            if let Some(full_chunk) = chunks.last_mut().map(Arc::make_mut) {
                 full_chunk.text.shrink_to_fit();
             }
-            self.0.push(Arc::default());
+            chunks.push(Arc::default());
         }
-        if let Some(chunk) = self.0.last_mut().map(Arc::make_mut) {
+        if let Some(chunk) = chunks.last_mut().map(Arc::make_mut) {
             chunk.text.extend_from_slice(id);
             chunk.ends.push(chunk.text.len() as u32);
         }
@@ -48,6 +49,7 @@ impl Ids {
 
     /// Returns the ID of `row`, which must exist.
     pub(super) fn get(&self, row: u32) -> &[u8] {
+        count_visits(1);
         let chunk = &self.0[row as usize / CHUNK_ROWS];
         let index = row as usize % CHUNK_ROWS;
         let start = index.checked_sub(1).map_or(0, |previous| chunk.ends[previous]);
@@ -90,19 +92,10 @@ pub(super) fn first_segment(id: &str) -> Option<&str> {
 }
 
 impl AttributeIndex {
-    /// Returns the rows whose IDs begin with `prefix`. The result may include removed rows. Only a prefix without a
-    /// complete [`first_segment`] needs a scan of all IDs.
-    pub(super) fn rows_with_id_prefix(&self, prefix: &str) -> RoaringBitmap {
-        let has_prefix = |id: &[u8]| id.starts_with(prefix.as_bytes());
-        let Some(segment) = first_segment(prefix) else {
-            return self.scan_ids(has_prefix);
-        };
-
-        let rows = self.query_column(ID_ATTRIBUTE, |column| column.texts.rows_equal_to(segment));
-        if segment == prefix {
-            return rows;
-        }
-        rows.iter().filter(|row| has_prefix(self.ids.get(*row))).collect()
+    /// Returns the IDs of the selected records. The index must not have changed since `selection` was computed.
+    pub fn selected_ids<'a>(&'a self, selection: &'a Selection) -> impl Iterator<Item = &'a str> {
+        let rows = selection.rows.iter();
+        rows.filter_map(|row| str::from_utf8(self.ids.get(row)).ok())
     }
 
     /// Returns the keys of the first `limit` selected records in ID order that satisfy `predicate`. This scans the
@@ -111,15 +104,7 @@ impl AttributeIndex {
     pub fn first_by_id(&self, selection: &Selection, limit: usize, predicate: impl Fn(u64, &str) -> bool) -> Vec<u64> {
         // A max-heap of the smallest IDs found so far, with their rows.
         let mut heap = BinaryHeap::new();
-        for selected_row in &selection.rows {
-            // A different generation means that the rows have been renumbered, so the row must be found by its key.
-            let current_row = if selection.generation == self.generation {
-                Some(selected_row)
-            } else {
-                self.keys.row_of(selection.keys.key(selected_row))
-            };
-            let Some(row) = current_row else { continue };
-
+        for row in &*self.scope_rows(Some(selection)) {
             let id = self.ids.get(row);
             let is_among_first = heap.len() < limit || heap.peek().is_some_and(|(last, _)| id < *last);
             if is_among_first && str::from_utf8(id).is_ok_and(|id| predicate(self.keys.key(row), id)) {
@@ -140,6 +125,7 @@ impl AttributeIndex {
 mod tests {
     use std::collections::BTreeMap;
 
+    use omma_common::attribute_keys::ID_ATTRIBUTE;
     use omma_common::filter::begins_with;
     use parking_lot::RwLock;
     use proptest::prelude::*;

@@ -16,42 +16,44 @@ use super::bounds::{Bounds, Float, Scalar};
 /// A filter without a condition is always satisfied. `ID_ATTRIBUTE` is a reserved attribute name, with which a
 /// condition on words or on a prefix refers to the image ID.
 pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, AttributeValue>) -> bool {
-    match &filter.condition {
-        None => true,
+    let Some(condition) = &filter.condition else {
+        return true;
+    };
+    let has_matching_value = |name: &str| {
+        attributes
+            .get(name)
+            .is_some_and(|value| value_matches(condition, value))
+    };
+    match condition {
         // `Text` is an unparsed filter expression. It does not occur here, because the coordinator parses it into
         // other conditions before it sends the filter to a shard.
-        Some(Condition::Text(_)) => false,
-        Some(Condition::Equals(condition)) => attributes
-            .get(&condition.attribute)
-            .zip(condition.value.as_ref())
-            .is_some_and(|(record_value, filter_value)| values_equal(record_value, filter_value)),
-        Some(Condition::In(condition)) => attributes
-            .get(&condition.attribute)
-            .is_some_and(|record_value| condition.values.iter().any(|value| values_equal(record_value, value))),
-        Some(Condition::Range(condition)) => attributes
-            .get(&condition.attribute)
-            .zip(Bounds::from_condition(condition))
-            .is_some_and(|(value, bounds)| is_in_bounds(value, &bounds)),
-        Some(Condition::Ids(condition)) => condition.ids.iter().any(|filter_value| filter_value == id),
-        Some(Condition::Exists(condition)) => attributes.contains_key(&condition.attribute),
-        Some(Condition::Within(circle)) => super::geo::matches(circle, attributes),
-        Some(Condition::HasWords(condition)) if condition.attribute == ID_ATTRIBUTE => {
-            contains_all_words(&[id], &condition.text)
-        }
-        Some(Condition::HasWords(condition)) => attributes
-            .get(&condition.attribute)
-            .is_some_and(|value| contains_all_words(string_values(value), &condition.text)),
-        Some(Condition::BeginsWith(condition)) if condition.attribute == ID_ATTRIBUTE => {
-            id.starts_with(&condition.text)
-        }
-        Some(Condition::BeginsWith(condition)) => attributes
-            .get(&condition.attribute)
-            .into_iter()
-            .flat_map(string_values)
-            .any(|text| text.starts_with(&condition.text)),
-        Some(Condition::AllOf(list)) => list.filters.iter().all(|clause| matches(clause, id, attributes)),
-        Some(Condition::AnyOf(list)) => list.filters.iter().any(|clause| matches(clause, id, attributes)),
-        Some(Condition::Not(clause)) => !matches(clause, id, attributes),
+        Condition::Text(_) => false,
+        Condition::Equals(equals) => has_matching_value(&equals.attribute),
+        Condition::In(list) => has_matching_value(&list.attribute),
+        Condition::Range(range) => has_matching_value(&range.attribute),
+        Condition::Ids(list) => list.ids.iter().any(|filter_value| filter_value == id),
+        Condition::Exists(exists) => attributes.contains_key(&exists.attribute),
+        Condition::Within(circle) => super::geo::matches(circle, attributes),
+        Condition::HasWords(words) if words.attribute == ID_ATTRIBUTE => contains_all_words(&[id], &words.text),
+        Condition::HasWords(words) => attributes
+            .get(&words.attribute)
+            .is_some_and(|value| contains_all_words(string_values(value), &words.text)),
+        Condition::BeginsWith(prefix) if prefix.attribute == ID_ATTRIBUTE => id.starts_with(&prefix.text),
+        Condition::BeginsWith(prefix) => has_matching_value(&prefix.attribute),
+        Condition::AllOf(list) => list.filters.iter().all(|clause| matches(clause, id, attributes)),
+        Condition::AnyOf(list) => list.filters.iter().any(|clause| matches(clause, id, attributes)),
+        Condition::Not(clause) => !matches(clause, id, attributes),
+    }
+}
+
+/// Whether an attribute's `value` satisfies an equality, a list of values, a range or a prefix.
+pub(super) fn value_matches(condition: &Condition, value: &AttributeValue) -> bool {
+    match condition {
+        Condition::Equals(equals) => equals.value.iter().any(|wanted| values_equal(value, wanted)),
+        Condition::In(list) => list.values.iter().any(|wanted| values_equal(value, wanted)),
+        Condition::Range(range) => Bounds::from_condition(range).is_some_and(|bounds| is_in_bounds(value, &bounds)),
+        Condition::BeginsWith(prefix) => string_values(value).iter().any(|text| text.starts_with(&prefix.text)),
+        _ => false,
     }
 }
 

@@ -9,6 +9,8 @@
 //! drops the removed rows and renumbers the others. A [`Selection`] holds row numbers, so most methods that take a
 //! selection require that the index has not changed since the selection was computed.
 //!
+//! A read costs what its selection costs: it chooses between a column and the selected rows by their [`cost`].
+//!
 //! The index knows only keys, IDs and attributes, and nothing about storage, vectors or Raft.
 //!
 //! [`matches()`] evaluates a filter for a single record, and must agree with the index.
@@ -18,58 +20,67 @@ mod bounds;
 mod column;
 mod columns;
 mod compact;
+mod cost;
 mod counts;
 mod dictionary;
 mod doc_values;
+mod filter;
 #[doc(hidden)]
 pub mod fuzzing;
 mod geo;
+mod id_order;
 mod ids;
 mod keys;
 mod keywords;
+mod leading_members;
 mod matches;
 mod number_lists;
 mod order;
 mod posting;
+mod row_sets;
+mod row_values;
 mod selection;
+mod slots;
 mod sorted_values;
 mod stored;
 mod texts;
 mod update;
+mod usage;
 
 #[cfg(test)]
 mod random;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicUsize;
 
 pub use boosts::Boosts;
-use column::Column;
 use columns::Columns;
 use compact::Change;
 pub use compact::compact;
-pub use counts::FacetValue;
+pub use counts::{FacetOptions, FacetValue};
 pub use doc_values::{DocValue, DocValues, RowBatch};
+use id_order::{IdOrder, IdOrders, SortedRows};
 use ids::Ids;
 use keys::Keys;
 pub use keywords::KeywordScores;
 pub use matches::matches;
-use omma_common::attribute_keys::{ID_ATTRIBUTE, value_key};
-use omma_proto::v1::filter::Condition;
-use omma_proto::v1::{AttributeValue, Filter};
+use omma_common::attribute_keys::ID_ATTRIBUTE;
+use omma_proto::attributes::timestamp;
+use omma_proto::v1::AttributeValue;
 pub use order::{INSERTION_TIME_ATTRIBUTE, InsertionPosition, Order, PageOptions, SortKey, SortedPage};
+use parking_lot::Mutex;
 use prost_types::Timestamp;
-use roaring::{MultiOps, RoaringBitmap};
+use roaring::RoaringBitmap;
+pub use row_values::RecordStore;
 pub use selection::Selection;
+use slots::ForeignRows;
 pub use stored::export;
 
 /// The allocator's approximate overhead for a small allocation.
 const ALLOCATION_OVERHEAD_BYTES: usize = 24;
-
-/// A function that returns the key of the record with a given image ID.
-pub type KeyLookup<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
 /// An in-memory index over the attributes of a collection's records.
 ///
@@ -80,6 +91,9 @@ pub struct AttributeIndex {
     keys: Keys,
     /// The image ID of each row: the string under which the client stored the image. Empty if the record has no ID.
     ids: Ids,
+    id_orders: IdOrders,
+    /// The rows outside the slots that the last large read has requested.
+    foreign_rows: Mutex<Option<ForeignRows>>,
     /// The rows of the records that have not been removed.
     live_rows: RoaringBitmap,
     columns: Columns,
@@ -128,6 +142,7 @@ impl AttributeIndex {
         }
         let Some(row) = self.keys.row_of(key) else { return };
         self.live_rows.insert(row);
+        self.id_orders.insert(row, &self.ids);
 
         if let Some(changes) = &mut self.compaction_log {
             changes.push(Change::Added {
@@ -151,10 +166,10 @@ impl AttributeIndex {
             });
         }
         if let Some(insertion) = insertion {
-            self.columns.modify(INSERTION_TIME_ATTRIBUTE, |column| {
-                column.times.insert(insertion.as_time(), row);
-                column.present.insert(row);
-            });
+            let (seconds, nanos) = insertion.as_time();
+            let time = timestamp(Timestamp { seconds, nanos });
+            self.columns
+                .modify(INSERTION_TIME_ATTRIBUTE, |column| column.insert(row, &time));
         }
     }
 
@@ -181,22 +196,6 @@ impl AttributeIndex {
         self.len() == 0
     }
 
-    /// Returns the records that match `filter`. A list of IDs needs a scan of all records.
-    pub fn select(&self, filter: &Filter) -> Selection {
-        self.to_selection(self.evaluate(filter, None) & &self.live_rows)
-    }
-
-    /// Like [`AttributeIndex::select`], but resolves IDs with `key_lookup` instead of scanning.
-    pub fn select_with_key_lookup(&self, filter: &Filter, key_lookup: KeyLookup) -> Selection {
-        self.to_selection(self.evaluate(filter, Some(key_lookup)) & &self.live_rows)
-    }
-
-    /// Like [`AttributeIndex::select`], but returns `None` if nothing matches, which avoids cloning the key table.
-    pub fn select_non_empty(&self, filter: &Filter) -> Option<Selection> {
-        let rows = self.evaluate(filter, None) & &self.live_rows;
-        (!rows.is_empty()).then(|| self.to_selection(rows))
-    }
-
     fn to_selection(&self, rows: RoaringBitmap) -> Selection {
         Selection {
             rows,
@@ -205,31 +204,17 @@ impl AttributeIndex {
         }
     }
 
-    /// Keeps only the records whose IDs `id_filter` accepts, by scanning the whole selection. The index must not have
-    /// changed since `selection` was computed.
-    pub fn retain_ids(&self, selection: &mut Selection, id_filter: impl Fn(&str) -> bool) {
-        let passes_id_filter = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&id_filter);
-        selection.rows = selection.rows.iter().filter(passes_id_filter).collect();
+    /// Returns the current rows of the records in `scope`, or else of all live records.
+    fn scope_rows<'a>(&'a self, scope: Option<&'a Selection>) -> Cow<'a, RoaringBitmap> {
+        match scope {
+            None => Cow::Borrowed(&self.live_rows),
+            Some(scope) if scope.generation == self.generation => Cow::Borrowed(&scope.rows),
+            Some(scope) => Cow::Owned(scope.keys().filter_map(|key| self.keys.row_of(key)).collect()),
+        }
     }
 
-    /// Returns the distinct integer values of `attribute` among the selected records, in ascending order. The index
-    /// must not have changed since `selection` was computed.
-    pub fn distinct_integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
-        let Some(column) = self.columns.get(attribute) else {
-            return Vec::new();
-        };
-        let mut values: Vec<i64> = column
-            .integers
-            .iter()
-            .filter(|(_, row)| selection.rows.contains(*row))
-            .map(|(value, _)| value)
-            .collect();
-
-        // `integers` yields two sorted runs: its main list and its buffer of recent inserts. The stable sort detects
-        // the runs, and merges them in linear time.
-        values.sort();
-        values.dedup();
-        values
+    fn sorted_rows(&self, order: IdOrder) -> &SortedRows {
+        self.id_orders.get(order, &self.ids)
     }
 
     /// Whether any live record has a timestamp at or before `until` in `attribute`. This takes microseconds.
@@ -250,81 +235,12 @@ impl AttributeIndex {
     /// Estimates the memory that the index has allocated, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let row_bytes = self.keys.memory_bytes() + self.ids.memory_bytes() + self.live_rows.serialized_size();
-        row_bytes + self.columns.memory_bytes()
-    }
-
-    /// Returns the rows that match `filter`. The result may include removed rows.
-    fn evaluate(&self, filter: &Filter, key_lookup: Option<KeyLookup>) -> RoaringBitmap {
-        let row_count = self.keys.len();
-        match &filter.condition {
-            None => self.live_rows.clone(),
-            // `Text` is an unparsed filter expression. It does not occur here, because the coordinator parses it into
-            // other conditions before it sends the filter to a shard.
-            Some(Condition::Text(_)) => RoaringBitmap::new(),
-            Some(Condition::Equals(equals)) => match &equals.value {
-                Some(value) => self.query_column(&equals.attribute, |column| column.equal_to(value, row_count)),
-                None => RoaringBitmap::new(),
-            },
-            Some(Condition::In(list)) => self.query_column(&list.attribute, |column| {
-                // Duplicates are skipped, so that listing a frequent value thousands of times costs no more than once.
-                let mut seen = HashSet::new();
-                let distinct = list.values.iter().filter(|value| seen.insert(value_key(value)));
-                distinct.map(|value| column.equal_to(value, row_count)).union()
-            }),
-            Some(Condition::Ids(list)) => match key_lookup {
-                Some(key_lookup) => list
-                    .ids
-                    .iter()
-                    .filter_map(|id| self.keys.row_of(key_lookup(id)?))
-                    .collect(),
-                None => {
-                    let requested_ids: HashSet<&[u8]> = list.ids.iter().map(String::as_bytes).collect();
-                    self.scan_ids(|id| requested_ids.contains(id))
-                }
-            },
-            Some(Condition::Range(range)) => {
-                self.query_column(&range.attribute, |column| column.in_range(range, row_count))
-            }
-            Some(Condition::Exists(exists)) => self.query_column(&exists.attribute, Column::present_rows),
-            Some(Condition::Within(circle)) => geo::rows_within(circle, |name| self.columns.get(name)),
-            Some(Condition::HasWords(words)) => self.query_column(&words.attribute, |column| {
-                column.texts.words.rows_with_all_words(&words.text, &self.live_rows)
-            }),
-            Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID_ATTRIBUTE => {
-                self.rows_with_id_prefix(&prefix.text)
-            }
-            Some(Condition::BeginsWith(prefix)) => {
-                self.query_column(&prefix.attribute, |column| column.texts.rows_with_prefix(&prefix.text))
-            }
-            Some(Condition::AllOf(list)) => {
-                let mut intersection = self.live_rows.clone();
-                for clause in &list.filters {
-                    if intersection.is_empty() {
-                        break;
-                    }
-                    intersection &= self.evaluate(clause, key_lookup);
-                }
-                intersection
-            }
-            Some(Condition::AnyOf(list)) => list.filters.iter().fold(RoaringBitmap::new(), |rows, clause| {
-                rows | self.evaluate(clause, key_lookup)
-            }),
-            Some(Condition::Not(clause)) => &self.live_rows - self.evaluate(clause, key_lookup),
-        }
-    }
-
-    /// Runs `query` on the column of `attribute`. An unknown attribute matches no rows.
-    fn query_column(&self, attribute: &str, query: impl FnOnce(&Column) -> RoaringBitmap) -> RoaringBitmap {
-        let column = self.columns.get(attribute);
-        column.as_deref().map(query).unwrap_or_default()
-    }
-
-    /// Returns the live rows whose IDs satisfy `predicate`.
-    fn scan_ids(&self, predicate: impl Fn(&[u8]) -> bool) -> RoaringBitmap {
-        self.live_rows
-            .iter()
-            .filter(|row| predicate(self.ids.get(*row)))
-            .collect()
+        // Measuring must not wait for a read.
+        let foreign_bytes = self
+            .foreign_rows
+            .try_lock()
+            .and_then(|foreign| Some(foreign.as_ref()?.rows.serialized_size()));
+        row_bytes + foreign_bytes.unwrap_or(0) + self.id_orders.memory_bytes() + self.columns.memory_bytes()
     }
 
     /// Creates a row for a key that is smaller than the last one, and shifts all later rows by one.
@@ -346,6 +262,8 @@ impl AttributeIndex {
         self.keys = keys.into_iter().collect();
         self.live_rows = posting::renumber_rows(&self.live_rows, row_map);
         self.columns.modify_all(|_, column| column.renumber(row_map));
+        self.id_orders = IdOrders::default();
+        self.foreign_rows = Mutex::default();
         self.generation += 1;
     }
 }

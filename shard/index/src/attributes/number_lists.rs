@@ -5,30 +5,37 @@
 
 use std::cmp::Ordering;
 
-use omma_cluster::attribute_order::{from_sortable_bits, to_sortable_bits};
+use omma_cluster::attribute_order::{Direction, from_sortable_bits, to_sortable_bits};
 use roaring::RoaringBitmap;
 
 use super::bounds::Float;
+use super::cost::Estimate;
 use super::dictionary::{Dictionary, Rows, union};
+use super::leading_members::LeadingMembers;
 
 /// Maps each number to the rows whose lists contain it.
 #[derive(Clone, Default)]
 pub(super) struct NumberLists {
     /// The keys are 8 bytes that compare like their numbers.
     pub(super) members: Dictionary,
+    leading: LeadingMembers,
 }
 
 impl NumberLists {
     pub(super) fn insert(&mut self, row: u32, numbers: &[f64]) {
-        for number in numbers {
-            self.members.insert(&to_sortable_bits(*number).to_be_bytes(), row);
+        let keys: Vec<_> = numbers.iter().copied().map(number_to_key).collect();
+        for key in &keys {
+            self.members.insert(key, row);
         }
+        self.leading.insert(row, &keys);
     }
 
     pub(super) fn remove(&mut self, row: u32, numbers: &[f64]) {
-        for number in numbers {
-            self.members.remove(&to_sortable_bits(*number).to_be_bytes(), row);
+        let keys: Vec<_> = numbers.iter().copied().map(number_to_key).collect();
+        for key in &keys {
+            self.members.remove(key, row);
         }
+        self.leading.remove(row, &keys);
     }
 
     /// Iterates in ascending order over the distinct numbers, with their rows.
@@ -51,6 +58,36 @@ impl NumberLists {
             .take_while(|(key, _)| compare_key(key).is_eq());
         union(entries.map(|(_, rows)| rows))
     }
+
+    /// Estimates [`Self::in_range`].
+    pub(super) fn estimate_range(&self, compare: impl Fn(Float) -> Ordering) -> Estimate {
+        let extent = self.members.extent(|key| compare(Float(number_from_key(key))));
+        extent.estimate()
+    }
+
+    /// Returns the rows whose lists contain `number`.
+    pub(super) fn posting(&self, number: f64) -> Option<Rows<'_>> {
+        self.members.get(&number_to_key(number))
+    }
+
+    /// Returns the members by which the rows are sorted. See [`LeadingMembers::get`].
+    pub(super) fn leading_members(&self, direction: Direction) -> &Dictionary {
+        self.leading.get(&self.members, direction)
+    }
+
+    /// Replaces each row with `new_row(row)`, or drops it if that is `None`. The mapping must preserve the row order.
+    pub(super) fn map_rows(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
+        self.members.map_rows(new_row);
+        self.leading = LeadingMembers::default();
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.members.memory_bytes() + self.leading.memory_bytes()
+    }
+}
+
+fn number_to_key(number: f64) -> [u8; 8] {
+    to_sortable_bits(number).to_be_bytes()
 }
 
 /// Decodes a key of [`NumberLists::members`].

@@ -3,9 +3,11 @@
 //!
 //! A *row* is the dense number that identifies a record within the attribute index.
 
+use std::borrow::Cow;
+
 use roaring::RoaringBitmap;
 
-use super::ALLOCATION_OVERHEAD_BYTES;
+use super::{ALLOCATION_OVERHEAD_BYTES, row_sets};
 
 /// A set of rows.
 #[derive(Debug, Clone, PartialEq)]
@@ -74,10 +76,10 @@ impl PostingList {
         matches!(self, Self::Many(rows) if rows.is_empty())
     }
 
-    pub(super) fn to_bitmap(&self) -> RoaringBitmap {
+    pub(super) fn as_bitmap(&self) -> Cow<'_, RoaringBitmap> {
         match self {
-            Self::One(row) => RoaringBitmap::from_iter([*row]),
-            Self::Many(rows) => rows.clone(),
+            Self::One(row) => Cow::Owned(RoaringBitmap::from_iter([*row])),
+            Self::Many(rows) => Cow::Borrowed(rows),
         }
     }
 
@@ -85,13 +87,13 @@ impl PostingList {
     pub(super) fn intersection_len(&self, other: &RoaringBitmap) -> u64 {
         match self {
             Self::One(row) => u64::from(other.contains(*row)),
-            Self::Many(rows) => rows.intersection_len(other),
+            Self::Many(rows) => row_sets::intersection_len(rows, other),
         }
     }
 
     /// Applies [`renumber_rows`] in place.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
-        let rows = renumber_rows(&self.to_bitmap(), row_map);
+        let rows = renumber_rows(&self.as_bitmap(), row_map);
         *self = match (rows.len(), rows.min()) {
             (1, Some(row)) => Self::One(row),
             _ => Self::Many(rows),

@@ -8,6 +8,7 @@ use std::ops::{Range, RangeInclusive};
 use roaring::RoaringBitmap;
 
 use super::keys::Keys;
+use super::row_sets;
 use crate::AllowList;
 
 /// A snapshot of the records that matched a filter. It holds no lock, and later changes of the index do not affect it.
@@ -87,7 +88,7 @@ impl Selection {
     /// Returns the records that are also in `other`. The index must not have changed between the two selections.
     pub fn intersection(&self, other: &Self) -> Self {
         Self {
-            rows: &self.rows & &other.rows,
+            rows: row_sets::intersection(&self.rows, &other.rows),
             keys: self.keys.clone(),
             generation: self.generation,
         }

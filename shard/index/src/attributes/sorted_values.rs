@@ -6,18 +6,20 @@
 //! A *row* is the dense number that identifies a record within the attribute index.
 
 use std::cmp::Ordering;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering as MemoryOrdering};
 
+use omma_cluster::attribute_order::Direction;
 use roaring::RoaringBitmap;
+
+use super::cost::{self, Estimate, count_visits};
+use super::row_sets;
 
 /// The buffer is merged once it has at least this many values, and at least `1 / MERGE_DIVISOR` as many as the main
 /// list.
 const MERGE_MIN_VALUES: usize = 2048;
 const MERGE_DIVISOR: usize = 512;
-/// If at most `1 / SPARSE_DIVISOR` of all rows match, sorting them is faster than filling a dense bitset.
-const SPARSE_DIVISOR: usize = 512;
 /// To speed up queries for wide ranges, the main list is divided into this many segments of equal length, each with a
 /// precomputed bitset in `prefix_bitsets`. Each bitset takes one bit per row.
 const SEGMENT_COUNT: usize = 16;
@@ -35,6 +37,46 @@ pub(super) struct SortedValues<T> {
     /// For each segment of `main`, a bitset of all rows from the start of `main` to the end of that segment. The
     /// bitsets are built lazily, when a query first matches a wide range.
     prefix_bitsets: OnceLock<Vec<Vec<u8>>>,
+}
+
+/// The positions of a range of values in the main list and in the buffer.
+pub(super) struct Span {
+    main: Range<usize>,
+    buffer: Range<usize>,
+}
+
+impl Span {
+    /// Returns the number of entries, including deleted ones.
+    pub(super) fn len(&self) -> usize {
+        self.main.len() + self.buffer.len()
+    }
+}
+
+/// The entries that have the same value.
+pub(super) struct Run<'a, T> {
+    pub(super) value: T,
+    /// Both lists are in ascending order of row.
+    main: &'a [(T, u32)],
+    buffer: &'a [(T, u32)],
+    tombstones: &'a RoaringBitmap,
+}
+
+impl<T> Run<'_, T> {
+    /// Returns the number of entries, including deleted ones.
+    pub(super) fn max_len(&self) -> usize {
+        self.main.len() + self.buffer.len()
+    }
+
+    pub(super) fn contains(&self, row: u32) -> bool {
+        let is_in = |entries: &[(T, u32)]| entries.binary_search_by_key(&row, |(_, row)| *row).is_ok();
+        (is_in(self.main) && !self.tombstones.contains(row)) || is_in(self.buffer)
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = u32> {
+        count_visits(self.max_len());
+        let main_rows = rows_of(self.main).filter(|row| !self.tombstones.contains(*row));
+        main_rows.chain(rows_of(self.buffer))
+    }
 }
 
 impl<T> Default for SortedValues<T> {
@@ -147,19 +189,49 @@ impl<T: Ord + Copy> SortedValues<T> {
     /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count`
     /// must be greater than every row.
     pub(super) fn in_range(&self, row_count: usize, compare: impl Fn(T) -> Ordering) -> RoaringBitmap {
-        let [main_range, buffer_range] = [&self.main, &self.buffer].map(|entries| {
+        self.rows_in(&self.locate(compare), row_count)
+    }
+
+    /// Finds a range of values, without visiting them. See [`SortedValues::in_range`] for `compare`.
+    pub(super) fn locate(&self, compare: impl Fn(T) -> Ordering) -> Span {
+        let [main, buffer] = [&self.main, &self.buffer].map(|entries| {
             let start = entries.partition_point(|(value, _)| compare(*value) == Ordering::Less);
             let length = entries[start..].partition_point(|(value, _)| compare(*value) == Ordering::Equal);
             start..start + length
         });
+        Span { main, buffer }
+    }
 
-        let is_wide_range = main_range.len() * SEGMENT_COUNT > row_count;
+    /// Returns the rows in `span`. `row_count` must be greater than every row.
+    pub(super) fn rows_in(&self, span: &Span, row_count: usize) -> RoaringBitmap {
+        let collect = |entries: &[(T, u32)]| row_sets::collect(row_count, entries.len(), rows_of(entries));
+        let is_wide_range = span.main.len() * SEGMENT_COUNT > row_count;
         let main_rows = if is_wide_range {
-            self.wide_range_rows(row_count, main_range)
+            self.wide_range_rows(row_count, span.main.clone())
         } else {
-            collect_rows(row_count, &self.main[main_range])
+            collect(&self.main[span.main.clone()])
         };
-        (main_rows - &self.tombstones) | collect_rows(row_count, &self.buffer[buffer_range])
+        (main_rows - &self.tombstones) | collect(&self.buffer[span.buffer.clone()])
+    }
+
+    /// Returns the rows in `scope` that have `value`. `row_count` must be greater than every row.
+    pub(super) fn rows_equal_to(&self, value: T, scope: &RoaringBitmap, row_count: usize) -> RoaringBitmap {
+        let span = self.locate(|other| other.cmp(&value));
+        if scope.len() as f64 * cost::DOC_VALUE > Estimate::of_slice(span.len(), row_count).cost {
+            return row_sets::restrict(self.rows_in(&span, row_count), scope);
+        }
+        let run = Run {
+            value,
+            main: &self.main[span.main],
+            buffer: &self.buffer[span.buffer],
+            tombstones: &self.tombstones,
+        };
+        row_sets::filter(scope, |row| run.contains(row))
+    }
+
+    /// Returns the number of entries, including deleted ones.
+    pub(super) fn max_len(&self) -> usize {
+        self.main.len() + self.buffer.len()
     }
 
     /// Returns the rows of a long `range` of the main list, using the precomputed bitsets.
@@ -173,7 +245,7 @@ impl<T: Ord + Copy> SortedValues<T> {
             let mut prefix = bits.clone();
             let mut bitsets = Vec::new();
             for segment in self.main.chunks(segment_len) {
-                toggle_rows(&mut prefix, segment);
+                row_sets::toggle(&mut prefix, rows_of(segment));
                 bitsets.push(prefix.clone());
             }
             bitsets
@@ -183,7 +255,7 @@ impl<T: Ord + Copy> SortedValues<T> {
         for end in [range.start, range.end] {
             let segment_count = (end + segment_len / 2) / segment_len;
             let boundary = self.main.len().min(segment_count * segment_len);
-            toggle_rows(&mut bits, &self.main[end.min(boundary)..end.max(boundary)]);
+            row_sets::toggle(&mut bits, rows_of(&self.main[end.min(boundary)..end.max(boundary)]));
 
             if let Some(whole_segments) = prefix_bitsets[..segment_count].last() {
                 for (byte, prefix_byte) in bits.iter_mut().zip(whole_segments) {
@@ -196,6 +268,7 @@ impl<T: Ord + Copy> SortedValues<T> {
 
     /// Iterates over all values and their rows, as two sorted runs: the main list, and then the buffer.
     pub(super) fn iter(&self) -> impl Iterator<Item = (T, u32)> + '_ {
+        count_visits(self.max_len());
         self.main
             .iter()
             .filter(|(_, row)| !self.tombstones.contains(*row))
@@ -203,33 +276,32 @@ impl<T: Ord + Copy> SortedValues<T> {
             .copied()
     }
 
-    /// Calls `visitor` with the values and rows of the main list, and then with those of the buffer.
-    ///
-    /// Each list is visited in the requested order. The leading values that satisfy `is_before_start` are skipped, and
-    /// the visit of a list ends when `visitor` breaks.
-    pub(super) fn visit(
+    /// Iterates over the runs in `direction`, and skips the leading values that satisfy `is_before_start`.
+    pub(super) fn runs(
         &self,
-        descending: bool,
+        direction: Direction,
         is_before_start: impl Fn(T) -> bool,
-        mut visitor: impl FnMut(T, u32) -> ControlFlow<()>,
-    ) {
-        for (entries, is_main) in [(&self.main, true), (&self.buffer, false)] {
-            let visit_entry = |(value, row): &(T, u32)| {
-                if is_main && self.tombstones.contains(*row) {
-                    return ControlFlow::Continue(());
-                }
-                visitor(*value, *row)
-            };
-
-            // A break ends only the current list.
-            let _ = if descending {
-                let end = entries.partition_point(|(value, _)| !is_before_start(*value));
-                entries[..end].iter().rev().try_for_each(visit_entry)
-            } else {
-                let start = entries.partition_point(|(value, _)| is_before_start(*value));
-                entries[start..].iter().try_for_each(visit_entry)
-            };
-        }
+    ) -> impl Iterator<Item = Run<'_, T>> {
+        let span = self.locate(|value| match direction {
+            _ if !is_before_start(value) => Ordering::Equal,
+            Direction::Ascending => Ordering::Less,
+            Direction::Descending => Ordering::Greater,
+        });
+        let mut main = &self.main[span.main];
+        let mut buffer = &self.buffer[span.buffer];
+        std::iter::from_fn(move || {
+            let lists = [main, buffer].into_iter();
+            let (value, _) = *match direction {
+                Direction::Ascending => lists.filter_map(<[_]>::first).min(),
+                Direction::Descending => lists.filter_map(<[_]>::last).max(),
+            }?;
+            Some(Run {
+                value,
+                main: split_off_run(&mut main, value, direction),
+                buffer: split_off_run(&mut buffer, value, direction),
+                tombstones: &self.tombstones,
+            })
+        })
     }
 
     /// Replaces each row with `row_map[row]`, and drops the rows without a mapping.
@@ -256,24 +328,31 @@ impl<T: Ord + Copy> SortedValues<T> {
     }
 }
 
-/// Collects the rows of `entries` into a bitmap. `row_count` must be greater than every row.
-fn collect_rows<T>(row_count: usize, entries: &[(T, u32)]) -> RoaringBitmap {
-    if entries.len() * SPARSE_DIVISOR > row_count {
-        let mut bits = vec![0; row_count.div_ceil(8)];
-        toggle_rows(&mut bits, entries);
-        return RoaringBitmap::from_lsb0_bytes(0, &bits);
-    }
-
-    let mut rows: Vec<u32> = entries.iter().map(|(_, row)| *row).collect();
-    rows.sort_unstable();
-    rows.into_iter().collect()
+fn rows_of<T>(entries: &[(T, u32)]) -> impl Iterator<Item = u32> {
+    entries.iter().map(|(_, row)| *row)
 }
 
-/// Flips the bit of each entry's row in a dense bitset.
-fn toggle_rows<T>(bits: &mut [u8], entries: &[(T, u32)]) {
-    for (_, row) in entries {
-        bits[*row as usize / 8] ^= 1 << (row % 8);
+/// Splits off the entries with `value` from that end of the sorted `entries` at which `direction` starts.
+fn split_off_run<'a, T: Ord>(entries: &mut &'a [(T, u32)], value: T, direction: Direction) -> &'a [(T, u32)] {
+    let all = *entries;
+    let has_value = |rank: usize| match direction {
+        Direction::Ascending => all[rank].0 == value,
+        Direction::Descending => all[all.len() - 1 - rank].0 == value,
+    };
+    // Most runs are short, so an exponential search first bounds the length.
+    let mut bound = 0;
+    while bound < all.len() && has_value(bound) {
+        bound = all.len().min(2 * bound + 1);
     }
+
+    let run = match direction {
+        Direction::Ascending => entries.split_off(..all[..bound].partition_point(|(other, _)| *other == value)),
+        Direction::Descending => {
+            let start = all.len() - bound;
+            entries.split_off(start + all[start..].partition_point(|(other, _)| *other < value)..)
+        }
+    };
+    run.unwrap_or_default()
 }
 
 #[cfg(test)]

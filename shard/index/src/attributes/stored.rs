@@ -126,9 +126,9 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
 /// Splits a non-empty column into as many chunks as its values need. The first one also has the bitmaps.
 fn column_chunks(column: &Column) -> impl Iterator<Item = StoredColumn> {
     let mut bitmaps = Some(StoredColumn {
-        present_rows: serialize_bitmap(&column.present.to_bitmap()),
-        false_rows: serialize_bitmap(&column.false_rows.to_bitmap()),
-        true_rows: serialize_bitmap(&column.true_rows.to_bitmap()),
+        present_rows: serialize_bitmap(&column.present.as_bitmap()),
+        false_rows: serialize_bitmap(&column.false_rows.as_bitmap()),
+        true_rows: serialize_bitmap(&column.true_rows.as_bitmap()),
         ..StoredColumn::default()
     });
     let mut strings = column.texts.strings.iter().map(serialize_posting);

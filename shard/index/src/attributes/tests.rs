@@ -2,14 +2,17 @@
 
 mod erasure;
 mod memory;
+mod scopes;
 mod updates;
+mod work;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use omma_proto::attributes::{integer, string, timestamp};
-use omma_proto::v1::RangeCondition;
+use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::Upper;
+use omma_proto::v1::{Filter, RangeCondition};
 use parking_lot::RwLock;
 use proptest::prelude::*;
 use rand::rngs::StdRng;

@@ -183,6 +183,7 @@ impl LiveIndex {
         };
         tracing::info!(
             vectors = live_count,
+            target_recall,
             search_margin,
             in_distribution_recall,
             out_of_distribution_recall,

@@ -51,7 +51,7 @@ impl<'a, E> MaintenanceContext<'a, E> {
 
     /// Whether the context has a query sample other than the one with the given digest.
     pub(super) fn replaces_sample(&self, digest: Option<u64>) -> bool {
-        self.query_sample.is_some_and(|sample| Some(sample.digest) != digest)
+        self.query_sample.is_some_and(|sample| !sample.matches(digest))
     }
 }
 

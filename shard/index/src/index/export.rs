@@ -19,7 +19,7 @@ use crate::segment::Segment;
 use crate::{IndexConfig, IndexError};
 
 /// The format version of all streams. The caller rebuilds an index with another version from its store.
-const FORMAT_VERSION: u32 = 13;
+pub(super) const FORMAT_VERSION: u32 = 13;
 
 /// A snapshot of an index's segments that can be serialized while searches and writes continue.
 pub struct Export<'a> {
@@ -142,10 +142,7 @@ impl LiveIndex {
         let growing = Arc::new(HnswSegment::read(&mut reader, &config)?);
 
         let segments = Segments { sealed, growing };
-        let key_ranges = segments.iter().filter_map(Segment::key_range);
-        if !key_ranges.is_sorted_by(|a, b| a.end() < b.start()) {
-            return Err(corrupt("the key ranges of the segments overlap"));
-        }
+        segments.check_key_ranges()?;
         Ok(Self::from_parts(config, segments, calibration))
     }
 }
@@ -164,7 +161,7 @@ fn segment_ids(segments: &Segments) -> Vec<u64> {
     segments.sealed.iter().map(|segment| segment.id).collect()
 }
 
-fn write_calibration(calibration: Option<&Calibration>, writer: &mut Writer) -> io::Result<()> {
+pub(super) fn write_calibration(calibration: Option<&Calibration>, writer: &mut Writer) -> io::Result<()> {
     writer.write_u64(u64::from(calibration.is_some()))?;
     let Some(calibration) = calibration else {
         return Ok(());
@@ -178,7 +175,7 @@ fn write_calibration(calibration: Option<&Calibration>, writer: &mut Writer) -> 
     writer.write_u64(calibration.live_count as u64)
 }
 
-fn read_calibration(reader: &mut Reader) -> Result<Option<Calibration>, IndexError> {
+pub(super) fn read_calibration(reader: &mut Reader) -> Result<Option<Calibration>, IndexError> {
     let is_calibrated = reader.read_u64()? != 0;
     if !is_calibrated {
         return Ok(None);

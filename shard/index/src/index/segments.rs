@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::IndexError;
+use crate::binary::corrupt;
 use crate::hnsw::HnswSegment;
 use crate::hnsw::search::{HnswQuery, HnswSearch};
 use crate::ivf::IvfSegment;
@@ -41,6 +43,15 @@ impl Segments {
     pub(super) fn watermark(&self) -> u64 {
         let last_range = self.iter().rev().find_map(Segment::key_range);
         last_range.map_or(0, |keys| *keys.end())
+    }
+
+    /// Checks the order of segments that have been read from a stream.
+    pub(super) fn check_key_ranges(&self) -> Result<(), IndexError> {
+        let key_ranges = self.iter().filter_map(Segment::key_range);
+        if !key_ranges.is_sorted_by(|a, b| a.end() < b.start()) {
+            return Err(corrupt("the key ranges of the segments overlap"));
+        }
+        Ok(())
     }
 
     /// The segment whose key range contains `key`.

@@ -7,6 +7,8 @@
 use std::io;
 use std::ops::Range;
 
+use roaring::RoaringBitmap;
+
 use super::transform::padded_dimension;
 use crate::IndexError;
 use crate::binary::{Reader, Writer, corrupt};
@@ -100,8 +102,26 @@ impl<const LANES: usize, const FACTORS: usize> BitPlane<LANES, FACTORS> {
         self.block_factors(position / LANES).get(position % LANES)
     }
 
-    pub(super) fn write(&self, writer: &mut Writer) -> io::Result<()> {
-        writer.write_bytes(&self.bytes)
+    /// Serializes the plane, with zeros for the bits and factors of `redacted_positions`.
+    pub(super) fn write(&self, writer: &mut Writer, redacted_positions: &RoaringBitmap) -> io::Result<()> {
+        if redacted_positions.is_empty() {
+            return writer.write_bytes(&self.bytes);
+        }
+
+        writer.write_u64(self.bytes.len() as u64)?;
+        let zero_signs = vec![0.0; 8 * self.code_len];
+        let mut copy = Self {
+            bytes: vec![0; self.block_len()],
+            code_len: self.code_len,
+        };
+        for (first_position, block) in (0..).step_by(LANES).zip(self.bytes.chunks_exact(self.block_len())) {
+            copy.bytes.copy_from_slice(block);
+            for position in redacted_positions.range(first_position..first_position + LANES as u32) {
+                copy.set(position - first_position, &zero_signs, [0.0; FACTORS]);
+            }
+            writer.write_raw(&copy.bytes)?;
+        }
+        Ok(())
     }
 
     pub(super) fn read(reader: &mut Reader, dimension: usize, count: usize) -> Result<Self, IndexError> {

@@ -78,7 +78,8 @@ impl IvfSegment {
             sample_digest: query_sample.map(|sample| sample.digest),
             transform,
             radii: (0..centroids.len())
-                .map(|list| radius(&distances, lists.positions(list)))
+                .map(|list| lists.positions(list))
+                .map(|positions| radius(&distances[positions.start as usize..positions.end as usize]))
                 .collect(),
             centroids,
             lists,
@@ -174,10 +175,12 @@ fn assign_to_lists(
     Some((assignments, means))
 }
 
-/// The radius of the list at `positions`, given the distance of every position from its centroid. It is never zero.
-fn radius(distances: &[f32], positions: Range<u32>) -> f32 {
-    let len = positions.len() as f64;
-    let powers = positions.map(|position| f64::from(distances[position as usize]).powi(RADIUS_EXPONENT));
+/// The radius of a list whose vectors have these distances from its centroid. It is never zero.
+pub(super) fn radius(distances: &[f32]) -> f32 {
+    let len = distances.len().max(1) as f64;
+    let powers = distances
+        .iter()
+        .map(|distance| f64::from(*distance).powi(RADIUS_EXPONENT));
     let power_mean = (powers.sum::<f64>() / len).powf(1.0 / f64::from(RADIUS_EXPONENT));
     (power_mean as f32).max(1e-4)
 }

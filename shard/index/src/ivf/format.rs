@@ -2,30 +2,42 @@
 
 use std::io;
 
-use xxhash_rust::xxh3::Xxh3;
+use roaring::RoaringBitmap;
 
 use super::centroids::Centroids;
 use super::rabitq::Codes;
+use super::redaction::ListContents;
 use super::signatures::Signatures;
 use super::tombstones::Tombstones;
 use super::transform::Transform;
 use super::{IvfSegment, ListId, PostingLists};
 use crate::IndexError;
-use crate::binary::{Reader, Writer, corrupt};
+use crate::binary::{Hashing, Reader, Writer, corrupt};
 use crate::matrix::Matrix;
 
 impl IvfSegment {
     pub(crate) fn write(&self, writer: &mut Writer) -> io::Result<()> {
+        let contents = ListContents {
+            centroids: &self.centroids,
+            radii: &self.radii,
+            signatures: &self.signatures,
+            redacted_positions: &RoaringBitmap::new(),
+        };
+        self.write_with(writer, &contents)
+    }
+
+    /// Serializes the segment with `contents` in place of its own.
+    pub(super) fn write_with(&self, writer: &mut Writer, contents: &ListContents) -> io::Result<()> {
         writer.write_list(self.sample_digest.as_slice(), u64::to_le_bytes)?;
         for direction in self.transform.exact_basis.rows() {
             writer.write_list(direction, f32::to_le_bytes)?;
         }
-        self.centroids.write(writer)?;
-        writer.write_list(&self.radii, f32::to_le_bytes)?;
+        contents.centroids.write(writer)?;
+        writer.write_list(contents.radii, f32::to_le_bytes)?;
         writer.write_list(&self.keys, u64::to_le_bytes)?;
         writer.write_list(&self.lists.assignments(), ListId::to_le_bytes)?;
-        self.codes.write(writer)?;
-        self.signatures.write(writer)
+        self.codes.write(writer, contents.redacted_positions)?;
+        contents.signatures.write(writer)
     }
 
     /// Reads a segment, and checks everything that a search relies on to stay within bounds.
@@ -72,23 +84,10 @@ impl IvfSegment {
 
     /// Hashes the serialized form.
     pub(super) fn content_hash(&self) -> u64 {
-        let mut hasher = HashingWriter(Xxh3::new());
-        let mut writer = Writer::new(&mut hasher);
+        let mut out = Hashing::new(io::sink());
+        let mut writer = Writer::new(&mut out);
         let result = self.write(&mut writer).and_then(|()| writer.finish());
         assert!(result.is_ok(), "writing to a hasher cannot fail");
-        hasher.0.digest()
-    }
-}
-
-struct HashingWriter(Xxh3);
-
-impl io::Write for HashingWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.update(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        out.hasher.digest()
     }
 }

@@ -34,15 +34,25 @@ impl ClusterMeans {
     /// Adds each of `points` to the corresponding element of `clusters`.
     pub(super) fn add(&mut self, points: &Matrix, clusters: &[usize]) {
         for (point, cluster) in points.rows().zip(clusters) {
-            add_scaled(self.sums.row_mut(*cluster), 1.0, point);
-            self.sizes[*cluster] += 1;
+            self.add_point(point, *cluster);
         }
+    }
+
+    pub(super) fn add_point(&mut self, point: &[f32], cluster: usize) {
+        add_scaled(self.sums.row_mut(cluster), 1.0, point);
+        self.sizes[cluster] += 1;
+    }
+
+    /// The mean of `cluster`, which is zero if it is empty.
+    pub(super) fn mean(&self, cluster: usize) -> Vec<f32> {
+        let size = self.sizes[cluster].max(1) as f32;
+        self.sums.row(cluster).iter().map(|value| value / size).collect()
     }
 
     /// Iterates over the means of the clusters that are not empty.
     pub(super) fn means(&self) -> impl Iterator<Item = Vec<f32>> {
-        let clusters = self.sums.rows().zip(&self.sizes).filter(|(_, size)| **size > 0);
-        clusters.map(|(sum, size)| sum.iter().map(|value| value / *size as f32).collect())
+        let clusters = (0..self.sizes.len()).filter(|cluster| self.sizes[*cluster] > 0);
+        clusters.map(|cluster| self.mean(cluster))
     }
 }
 

@@ -10,6 +10,8 @@
 
 use std::io;
 
+use roaring::RoaringBitmap;
+
 use super::bit_planes::{BitPlane, BlockPlane, RowPlane};
 use super::centroids::CentroidScore;
 use super::transform::Transformed;
@@ -89,9 +91,10 @@ impl Codes {
         vector
     }
 
-    pub(super) fn write(&self, writer: &mut Writer) -> io::Result<()> {
-        self.first_bits.write(writer)?;
-        self.second_bits.write(writer)
+    /// Serializes the codes, with zeros for those at `redacted_positions`.
+    pub(super) fn write(&self, writer: &mut Writer, redacted_positions: &RoaringBitmap) -> io::Result<()> {
+        self.first_bits.write(writer, redacted_positions)?;
+        self.second_bits.write(writer, redacted_positions)
     }
 
     pub(super) fn read(reader: &mut Reader, dimension: usize, count: usize) -> Result<Self, IndexError> {

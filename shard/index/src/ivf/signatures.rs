@@ -35,6 +35,11 @@ impl Signatures {
         Self { signatures, lists }
     }
 
+    /// Iterates over the pairs of a signature and a list.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u32, ListId)> {
+        self.signatures.iter().copied().zip(self.lists.iter().copied())
+    }
+
     /// The lists that contain a vector with the same signature as `query`.
     pub(super) fn lists_for(&self, query: &Transformed) -> impl Iterator<Item = usize> + use<'_> {
         let query_signature = signature(query);

@@ -8,6 +8,8 @@ use std::cell::Cell;
 thread_local! {
     /// The bytes that this thread has allocated, less those that it has freed.
     pub(crate) static ALLOCATED: Cell<isize> = const { Cell::new(0) };
+    /// The bytes that this thread has ever allocated.
+    pub(crate) static TOTAL_ALLOCATED: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Counts what each thread has allocated, with the header and the rounding of glibc's allocator.
@@ -24,6 +26,7 @@ fn count(size: usize, sign: isize) {
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size(), 1);
+        TOTAL_ALLOCATED.set(TOTAL_ALLOCATED.get() + layout.size());
         // SAFETY: the caller upholds the same contract that `System` requires.
         unsafe { System.alloc(layout) }
     }

@@ -1,5 +1,7 @@
 //! The records of duplicate detection jobs. Such a job has two stages, and continues where the previous one stopped.
 
+use std::collections::HashMap;
+
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto::v1::JobState;
 use omma_proto_internal::v1::job_entry::Work;
@@ -58,13 +60,14 @@ fn has_reported_progress(job: &JobEntry) -> bool {
     job.parts.iter().any(|part| part.report_time.is_some())
 }
 
+fn has_cursors(job: &JobEntry) -> bool {
+    finds_duplicates(job) && has_reported_progress(job)
+}
+
 /// Returns the collection's latest duplicate detection job that has reported progress. Its `parts` hold a cursor for
 /// each shard group, up to which the group's images have been checked for duplicates.
 fn job_with_duplicate_cursors(metadata: &Metadata, uid: CollectionUid) -> Option<&JobEntry> {
-    metadata
-        .jobs
-        .iter()
-        .rfind(|job| job.uid() == uid && finds_duplicates(job) && has_reported_progress(job))
+    metadata.jobs.iter().rfind(|job| job.uid() == uid && has_cursors(job))
 }
 
 /// Copies the cursors of the previous duplicate detection job to `metadata.jobs[position]`, so that the new job
@@ -90,9 +93,10 @@ pub(super) fn inherit_cursors(metadata: &mut Metadata, position: usize) {
     metadata.jobs[position].parts = parts;
 }
 
-/// Whether `job` records how far its collection has been checked for duplicates. Such a job must be kept, because
-/// duplicate detection is incremental: the next job continues from this job's scan positions (cursors).
-pub(super) fn has_needed_cursors(metadata: &Metadata, job: &JobEntry) -> bool {
-    let uid = job.uid();
-    finds_duplicates(job) && job_with_duplicate_cursors(metadata, uid).is_some_and(|latest| latest.id == job.id)
+/// Returns for each collection the ID of the job that records how far it has been checked for duplicates. Such a job
+/// must be kept, because duplicate detection is incremental: the next job continues from its scan positions (cursors).
+pub(super) fn jobs_with_needed_cursors(metadata: &Metadata) -> HashMap<CollectionUid, u64> {
+    let jobs = metadata.jobs.iter().filter(|job| has_cursors(job));
+    // A later job replaces an earlier one.
+    jobs.map(|job| (job.uid(), job.id)).collect()
 }

@@ -7,7 +7,7 @@ use omma_cluster::tenant;
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_proto_internal::v1::{JobEntry, Metadata};
 
-use super::duplicates::has_needed_cursors;
+use super::duplicates::jobs_with_needed_cursors;
 use super::has_ended;
 use crate::lookup::stored_entries;
 
@@ -20,10 +20,11 @@ pub(super) fn trim(metadata: &mut Metadata) {
     let tenants: HashMap<CollectionUid, &str> = stored_entries(metadata)
         .filter_map(|entry| Some((entry.collection.as_ref()?.uid(), tenant::for_collection(entry))))
         .collect();
+    let needed_ids = jobs_with_needed_cursors(metadata);
     let mut newest_first: Vec<&JobEntry> = metadata
         .jobs
         .iter()
-        .filter(|job| has_ended(job) && !has_needed_cursors(metadata, job))
+        .filter(|job| has_ended(job) && needed_ids.get(&job.uid()) != Some(&job.id))
         .collect();
     newest_first.sort_unstable_by_key(|job| Reverse((job.end_time.map(|time| (time.seconds, time.nanos)), job.id)));
 

@@ -54,22 +54,21 @@ impl Queue {
 pub(super) fn advance(metadata: &mut Metadata) {
     let mut heads: HashMap<Queue, u64> = HashMap::new();
     for position in 0..metadata.jobs.len() {
-        let job = &mut metadata.jobs[position];
+        let job: &JobEntry = &metadata.jobs[position];
         let head_id = match Queue::containing(job) {
             Some(queue) => *heads.entry(queue).or_insert(job.id),
             None => job.id,
         };
 
-        job.blocking_job_id = 0;
-        if job.state() != JobState::Queued {
-            continue;
+        // Changing a job copies it, so leave the others alone.
+        let is_queued = job.state() == JobState::Queued;
+        let blocking_job_id = if is_queued && head_id != job.id { head_id } else { 0 };
+        if job.blocking_job_id != blocking_job_id {
+            metadata.jobs[position].blocking_job_id = blocking_job_id;
         }
-        if head_id != job.id {
-            job.blocking_job_id = head_id;
-            continue;
+        if is_queued && blocking_job_id == 0 {
+            metadata.jobs[position].set_state(JobState::Running);
+            inherit_cursors(metadata, position);
         }
-
-        job.set_state(JobState::Running);
-        inherit_cursors(metadata, position);
     }
 }

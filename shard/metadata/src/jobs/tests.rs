@@ -383,7 +383,7 @@ fn a_regions_field_is_dropped_with_its_input_and_is_never_the_default() {
         Err(MetadataRejection::FieldExists)
     );
 
-    let entry = &mut cluster.0.collections[0];
+    let entry = &mut *cluster.0.collections[0];
     complete_backfill(entry, entry.last_field_id);
     let collection = entry.collection.as_ref().unwrap();
     assert_eq!(

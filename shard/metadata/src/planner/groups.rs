@@ -13,7 +13,7 @@ use omma_proto_internal::v1::{Group, Metadata, SlotRange};
 use super::spread::Placement;
 use super::{ClusterView, Step};
 use crate::groups::{has_slot_move, target_group_count};
-use crate::nodes::replication_factor;
+use crate::replication::replication_factor;
 
 /// Maximum number of concurrent slot moves.
 const MAX_SLOT_MOVES: usize = 2;

@@ -3,12 +3,15 @@
 //!
 //! A race can cause this mismatch. The planner cancels a move, but the cancel command is delayed. Meanwhile the move
 //! becomes necessary again, and the group completes its membership change. The delayed command then removes the move
-//! from the map, which still lists the old replica.
+//! from the map, which still lists the old replica. Likewise, a delayed membership change can remove a voter after its
+//! move was canceled.
 
+use omma_common::ids::NodeId;
 use omma_proto::v1::MoveReason;
 use omma_proto_internal::v1::Group;
 
 use super::{ClusterView, MAX_CONCURRENT_MOVES, Step};
+use crate::moves::NO_NODE;
 
 /// Returns a step that adds the completed move to the map again. The planner's next run then sees that the move is
 /// complete, and records the new replica in the map.
@@ -32,13 +35,29 @@ fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
         return None;
     }
 
-    let from = *group.replicas.iter().find(|id| !group_view.voters.contains(id))?;
-    let to = *group_view
-        .voters
-        .iter()
-        .find(|id| !group.replicas.contains(id) && view.node(**id).is_some())?;
-    // The move's original reason is lost, so infer it from the state of the source node, such as draining or offline.
-    let reason = view.eviction_reason(from).unwrap_or(MoveReason::Rebalance);
+    let mut former_voters = group.replicas.iter().filter(|id| !group_view.voters.contains(id));
+    let new_voter = group_view.voters.iter().find(|id| !group.replicas.contains(id));
+    let (from, to) = match new_voter {
+        Some(to) => (
+            former_voters.next().copied().unwrap_or(NO_NODE),
+            view.node(*to)?.node_id,
+        ),
+        None => {
+            // After a recovery from quorum loss, the map lists replaced nodes that do not vote, to have them evicted.
+            let is_replaced = |id: NodeId| view.eviction_reason(id) == Some(MoveReason::Replaced);
+            (*former_voters.find(|id| !is_replaced(**id))?, NO_NODE)
+        }
+    };
+
+    let reason = if from != NO_NODE && to != NO_NODE {
+        // The move's original reason is lost, so infer it from the state of the source node, such as draining.
+        view.eviction_reason(from).unwrap_or(MoveReason::Rebalance)
+    } else if view.metadata.target_replication != 0 {
+        MoveReason::Replication
+    } else {
+        // The number of voters has never changed, and nodes of the first release would reject such a move.
+        return None;
+    };
     Some(Step::StartMove {
         group: group.group_id,
         from,
@@ -51,7 +70,6 @@ fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use omma_common::ids::NodeId;
     use omma_proto_internal::v1::{Metadata, Node, ReplicaMove};
     use omma_raft::LogIndex;
 
@@ -88,6 +106,7 @@ mod tests {
             learners: BTreeSet::new(),
             caught_up_members: voters.iter().copied().collect(),
             eligible_leaders: voters.iter().copied().collect(),
+            ready_learners: BTreeSet::new(),
             image_count: 0,
         };
         let groups = BTreeMap::from([(1, group_view.clone())]);

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use omma_common::ids::{METADATA_GROUP, NodeId};
 use omma_proto::v1::{MoveReason, NodeState};
 use omma_proto_internal::v1::change_members_request::Change;
-use omma_proto_internal::v1::{Node, NodeSet, RaftNode};
+use omma_proto_internal::v1::{Metadata, Node, NodeSet, RaftNode};
 
 use super::initial::{metadata_voter_count, spread_over_zones};
 use super::{ClusterView, GroupView, Health, Step};
-use crate::nodes::is_active;
+use crate::nodes::{active_count, is_active};
+use crate::replication::replication_factor;
 
 /// The next change of the metadata group's members, or `None` if nothing needs to be done now.
 pub(super) fn plan_membership_change(view: &ClusterView, group_view: &GroupView) -> Option<Step> {
@@ -33,36 +34,46 @@ pub(super) fn plan_membership_change(view: &ClusterView, group_view: &GroupView)
             address: node.address.clone(),
         }));
     }
-    if let Some(removed_node) = group_view.learners.iter().find(|id| view.node(**id).is_none()) {
-        return change(Change::RemoveLearner(*removed_node));
+    if let Some(removed_node) = view.other_learners(group_view).find(|id| view.node(*id).is_none()) {
+        return change(Change::RemoveLearner(removed_node));
     }
 
-    let voters = target_voters(view, group_view);
+    let mut voters = target_voters(view, group_view);
     // A majority of the new voters must respond. Otherwise neither the change nor any later entry could be committed.
     let has_quorum = voters.intersection(&group_view.caught_up_members).count() * 2 > voters.len();
     if voters == group_view.voters || !has_quorum {
         return None;
     }
 
-    if !voters.contains(&group_view.leader)
-        && let Some(next_leader) = voters
-            .iter()
-            .find(|id| group_view.voters.contains(id) && group_view.caught_up_members.contains(id))
-    {
-        return change(Change::TransferTo(*next_leader));
+    // A leader that became a learner would keep leading, so it stays a voter until a new one can take over.
+    if !voters.contains(&group_view.leader) {
+        let can_lead = |id: &&NodeId| group_view.voters.contains(id) && group_view.caught_up_members.contains(id);
+        if let Some(next_leader) = voters.iter().find(can_lead) {
+            return change(Change::TransferTo(*next_leader));
+        }
+        voters.insert(group_view.leader);
     }
     change(Change::SetVoters(NodeSet {
         node_ids: voters.into_iter().collect(),
     }))
 }
 
+/// Returns the number of voters, given the `zones` of the nodes that could vote. It is large enough to survive as many
+/// failed nodes as the shard groups do.
+pub(super) fn target_voter_count<'a>(metadata: &Metadata, zones: impl Iterator<Item = &'a str>) -> usize {
+    let node_count = active_count(metadata);
+    let replica_count = replication_factor(metadata).min(node_count);
+    // An even number of replicas survives no more failures than the odd number below it.
+    let odd_count = replica_count.saturating_sub(1 - replica_count % 2);
+    metadata_voter_count(node_count, zones).max(odd_count)
+}
+
 /// The nodes that should vote, spread over zones as evenly as possible. Among equally good choices, the current voters
 /// stay. A voter that should leave keeps its place until another node can take it.
 fn target_voters(view: &ClusterView, group_view: &GroupView) -> BTreeSet<NodeId> {
-    let active_nodes: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
-    let mut candidates = active_nodes.clone();
+    let mut candidates: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
     candidates.retain(|node| view.health(node.node_id) != Health::Lost);
-    let voter_count = metadata_voter_count(active_nodes.len(), candidates.iter().map(|node| node.zone.as_str()));
+    let voter_count = target_voter_count(view.metadata, candidates.iter().map(|node| node.zone.as_str()));
 
     // A voter that is briefly offline remains a candidate. A learner must have caught up before it can vote.
     let is_voter = |id: NodeId| group_view.voters.contains(&id);
@@ -92,7 +103,7 @@ fn target_voters(view: &ClusterView, group_view: &GroupView) -> BTreeSet<NodeId>
 mod tests {
     use std::collections::BTreeMap;
 
-    use omma_proto_internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
+    use omma_proto_internal::v1::{ChangeMembersRequest, DiskSpaceLevel};
     use omma_raft::LogIndex;
 
     use super::*;
@@ -128,6 +139,7 @@ mod tests {
             learners: BTreeSet::new(),
             caught_up_members: (1..=3).filter(|id| health(*id) == Health::Up).collect(),
             eligible_leaders: BTreeSet::new(),
+            ready_learners: BTreeSet::new(),
             image_count: 0,
         };
         let view = ClusterView {

@@ -14,6 +14,9 @@
 //! 3. `SetVoters` replaces the old replica with the new one. If the old one is the leader, `TransferTo` comes first.
 //! 4. `FinishMove` records the new replica in the map.
 //!
+//! A change of the replication factor uses the same steps. A move without a source adds a voter. A move without a
+//! target removes one, and needs no learner.
+//!
 //! The planner also starts the moves of hash slots for resharding, which `cluster/slot_moves.rs` carries out.
 
 mod groups;
@@ -22,6 +25,7 @@ mod leadership;
 mod map_repair;
 mod members;
 mod move_step;
+mod read_replicas;
 mod spread;
 mod upgrade;
 
@@ -35,8 +39,9 @@ use omma_proto::v1::{MoveReason, NodeState};
 use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::{
-    AddGroup, BeginMove, BeginSlotMove, ChangeMembersRequest, DiskSpaceLevel, EndMove, Metadata, Node, PreferLeader,
-    RaiseFeatureLevel, RemoveNode, ReplicaMove, RetireGroup, SetNodeState, SlotRange,
+    AddGroup, BeginMove, BeginSlotMove, ChangeMembersRequest, DiskSpaceLevel, EndMove, Metadata, Node,
+    OfferReadReplica, PreferLeader, RaiseFeatureLevel, RemoveNode, RemoveReadReplica, ReplicaMove, RetireGroup,
+    SetNodeState, SlotRange,
 };
 use omma_raft::LogIndex;
 
@@ -54,7 +59,7 @@ pub enum Health {
     Up,
     /// The node has been unreachable for a short time. Its replicas stay where they are.
     Offline,
-    /// The node has been unreachable for so long that its replicas are rebuilt elsewhere.
+    /// The node has been unreachable for so long that its replicas are rebuilt elsewhere. A read replica is removed.
     Lost,
 }
 
@@ -94,6 +99,9 @@ pub struct GroupView {
     /// The caught-up members that could accept new images as the leader: they have the cluster's model, and their
     /// indexing backlog is small. In the metadata group, only the model matters.
     pub eligible_leaders: BTreeSet<NodeId>,
+    /// The learners that could begin to serve searches: they meet the conditions for leaders, and have applied the
+    /// latest membership, and with it everything that was written before they joined.
+    pub ready_learners: BTreeSet<NodeId>,
     /// The number of images in the group.
     pub image_count: u64,
 }
@@ -114,7 +122,7 @@ impl GroupView {
 pub struct ClusterView<'a> {
     /// The replicated metadata.
     pub metadata: &'a Metadata,
-    /// The observed state of every node in the metadata.
+    /// The observed state of every node and read replica in the metadata.
     pub nodes: &'a BTreeMap<NodeId, NodeView>,
     /// Groups whose leader responds, including the metadata group.
     pub groups: &'a BTreeMap<GroupId, GroupView>,
@@ -132,9 +140,9 @@ pub enum Step {
     StartMove {
         /// The group whose replica moves.
         group: GroupId,
-        /// The node that loses the replica.
+        /// The node that loses the replica, or 0 if the group gains one.
         from: NodeId,
-        /// The node that gets the replica.
+        /// The node that gets the replica, or 0 if the group loses one.
         to: NodeId,
         /// Why the replica moves.
         reason: MoveReason,
@@ -185,6 +193,18 @@ pub enum Step {
     RetireGroup {
         /// The group to remove.
         group: GroupId,
+    },
+    /// Sets the groups whose searches a read replica serves.
+    OfferReadReplica {
+        /// The read replica.
+        node: NodeId,
+        /// The groups with which it has caught up.
+        groups: Vec<GroupId>,
+    },
+    /// Removes a read replica that has vanished.
+    RemoveReadReplica {
+        /// The read replica.
+        node: NodeId,
     },
     /// Raises the cluster's feature level.
     RaiseFeatureLevel {
@@ -240,8 +260,10 @@ pub fn plan(view: &ClusterView) -> Vec<Step> {
         steps.push(step);
     }
 
-    // Raising the feature level must come last. The caller assumes that each command increments the map's epoch, but
-    // `RaiseFeatureLevel` does not, so a command after it would carry the wrong epoch.
+    // These steps must come last. The caller assumes that each command increments the map's epoch, but theirs do not,
+    // so a command after them would carry the wrong epoch.
+    let read_replica_steps = read_replicas::plan_steps(view, &steps);
+    steps.extend(read_replica_steps);
     if let Some(step) = upgrade::plan_upgrade(view) {
         steps.push(step);
     }
@@ -294,6 +316,17 @@ impl ClusterView<'_> {
     /// Whether the node may get or keep a replica.
     fn is_usable(&self, node_id: NodeId) -> bool {
         self.node(node_id).is_some_and(is_active) && self.health(node_id) == Health::Up
+    }
+
+    /// Whether a member of a group responds and has caught up, so that it counts toward a quorum right now.
+    fn is_available(&self, group_view: &GroupView, node_id: NodeId) -> bool {
+        self.health(node_id) == Health::Up && group_view.caught_up_members.contains(&node_id)
+    }
+
+    /// Returns the learners of a group, except for the read replicas.
+    fn other_learners(&self, group_view: &GroupView) -> impl Iterator<Item = NodeId> {
+        let learners = group_view.learners.iter().copied();
+        learners.filter(|id| !crate::read_replicas::is_listed(self.metadata, *id))
     }
 
     /// Returns why replicas must be moved off the node, or `None` if they may stay.
@@ -361,6 +394,11 @@ impl Step {
                 Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level })
             }
             Self::RemoveNode { node } => Command::RemoveNode(RemoveNode { node_id: node }),
+            Self::OfferReadReplica { node, ref groups } => Command::OfferReadReplica(OfferReadReplica {
+                node_id: node,
+                group_ids: groups.clone(),
+            }),
+            Self::RemoveReadReplica { node } => Command::RemoveReadReplica(RemoveReadReplica { node_id: node }),
             Self::ChangeMembers(_) => return None,
         };
         Some(command)

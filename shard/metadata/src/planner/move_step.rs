@@ -1,5 +1,5 @@
 //! Advances a replica move by one step. A move replaces a shard group's replica on the source node with a new replica
-//! on the target node.
+//! on the target node. If the replication factor changes, a move has only a target, or only a source.
 
 use omma_common::ids::NodeId;
 use omma_proto::v1::MoveReason;
@@ -7,7 +7,9 @@ use omma_proto_internal::v1::change_members_request::Change;
 use omma_proto_internal::v1::{Group, NodeSet, RaftNode, ReplicaMove};
 
 use super::{ClusterView, GroupView, Health, Step};
+use crate::moves::NO_NODE;
 use crate::nodes::is_active;
+use crate::replication::replication_factor;
 
 /// Returns the next step for a group, or `None` if there is nothing to do or the move has to wait.
 pub(super) fn plan_move_step(view: &ClusterView, group: &Group, group_view: &GroupView) -> Option<Step> {
@@ -20,10 +22,10 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, group_view: &Gro
         return change(Change::LeaveJoint(true));
     }
 
-    // Any learner but the target is left over from a move that was canceled just as it began.
+    // Any learner but the target is left over from a move that was canceled just as it began, or from a read replica.
     let target = group.r#move.as_ref().map(|replica_move| replica_move.to_node_id);
-    if let Some(leftover) = group_view.learners.iter().find(|learner| Some(**learner) != target) {
-        return change(Change::RemoveLearner(*leftover));
+    if let Some(leftover) = view.other_learners(group_view).find(|learner| Some(*learner) != target) {
+        return change(Change::RemoveLearner(leftover));
     }
 
     let replica_move = group.r#move.as_ref()?;
@@ -38,10 +40,10 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, group_view: &Gro
             done,
         })
     };
-    if target_is_voter && !group_view.voters.contains(&from) {
+    if (target_is_voter || to == NO_NODE) && !group_view.voters.contains(&from) {
         return finish(/* done */ true);
     }
-    if !target_is_voter && !should_continue(view, replica_move) {
+    if !target_is_voter && !should_continue(view, group_view, replica_move) {
         // Cancel the move. Remove the learner first, so that a delayed `SetVoters` step cannot make it a voter.
         if target_is_learner {
             return change(Change::RemoveLearner(to));
@@ -51,6 +53,9 @@ pub(super) fn plan_move_step(view: &ClusterView, group: &Group, group_view: &Gro
 
     if view.metadata.moves_paused {
         return None;
+    }
+    if to == NO_NODE {
+        return change(remove_voter(view, group, group_view, from)?);
     }
     if !target_is_learner {
         let address = view.node(to)?.address.clone();
@@ -87,16 +92,7 @@ fn promote_target(
     }
 
     if group_view.leader == from && !voters.is_empty() {
-        let can_lead = |id: &&NodeId| {
-            voters.contains(*id) && group_view.caught_up_members.contains(*id) && view.health(**id) == Health::Up
-        };
-        let mut candidates = group.replicas.iter().filter(can_lead);
-        let next_leader = match candidates.clone().find(|id| group_view.eligible_leaders.contains(*id)) {
-            Some(eligible_candidate) => eligible_candidate,
-            None if needs_eligible_leader => return None,
-            None => candidates.next()?,
-        };
-        return Some(Change::TransferTo(*next_leader));
+        return Some(Change::TransferTo(next_leader(view, group, group_view)?));
     }
 
     voters.insert(to);
@@ -104,10 +100,45 @@ fn promote_target(
     Some(Change::SetVoters(NodeSet { node_ids }))
 }
 
+/// Returns the change that removes the voter `node`, or the leadership transfer that must precede it. Returns `None`
+/// while the other voters would have no quorum, or the next leader is not ready.
+fn remove_voter(view: &ClusterView, group: &Group, group_view: &GroupView, node: NodeId) -> Option<Change> {
+    let node_ids: Vec<NodeId> = group_view.voters.iter().copied().filter(|id| *id != node).collect();
+    let available_count = node_ids.iter().filter(|id| view.is_available(group_view, **id)).count();
+    if available_count * 2 <= node_ids.len() {
+        return None;
+    }
+
+    if group_view.leader == node {
+        return Some(Change::TransferTo(next_leader(view, group, group_view)?));
+    }
+    Some(Change::SetVoters(NodeSet { node_ids }))
+}
+
+/// Chooses the voter that takes over from a leader whose replica is leaving. It must be eligible, unless the current
+/// leader is not eligible either.
+fn next_leader(view: &ClusterView, group: &Group, group_view: &GroupView) -> Option<NodeId> {
+    let is_eligible = |id: &NodeId| group_view.eligible_leaders.contains(id);
+    let can_lead =
+        |id: &NodeId| *id != group_view.leader && group_view.voters.contains(id) && view.is_available(group_view, *id);
+    let mut candidates = group.replicas.iter().copied().filter(can_lead);
+    match candidates.clone().find(is_eligible) {
+        None if !is_eligible(&group_view.leader) => candidates.next(),
+        eligible_candidate => eligible_candidate,
+    }
+}
+
 /// Whether an unfinished move is still possible and still necessary.
-fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
+fn should_continue(view: &ClusterView, group_view: &GroupView, replica_move: &ReplicaMove) -> bool {
     let from = replica_move.from_node_id;
     let to = replica_move.to_node_id;
+    let voters = &group_view.voters;
+    if to == NO_NODE {
+        // If another voter has failed in the meantime, that one should go instead.
+        let is_available = |id: &NodeId| view.is_available(group_view, *id);
+        let is_right_choice = !is_available(&from) || voters.iter().all(is_available);
+        return is_right_choice && voters.len() > replication_factor(view.metadata);
+    }
     if !view.node(to).is_some_and(is_active) || view.health(to) == Health::Lost {
         return false;
     }
@@ -118,6 +149,7 @@ fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
         MoveReason::Offline | MoveReason::Drain => {
             view.eviction_reason(from).is_some() || view.health(from) == Health::Offline
         }
+        MoveReason::Replication => voters.len() < replication_factor(view.metadata),
         _ => true,
     }
 }
@@ -166,6 +198,7 @@ mod tests {
             learners: BTreeSet::from([4]),
             caught_up_members: replicas.iter().copied().chain([4]).collect(),
             eligible_leaders: eligible_leaders.iter().copied().collect(),
+            ready_learners: BTreeSet::new(),
             image_count: 0,
         };
         let healthy = NodeView {

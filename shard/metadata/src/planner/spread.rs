@@ -1,5 +1,5 @@
 //! Chooses which replica moves to start. Evicting replicas from draining, replaced and lost nodes takes priority over
-//! balancing them across zones and nodes.
+//! adding replicas for a higher replication factor, and both over balancing them across zones and nodes.
 //!
 //! A node is *replaced* if a new node has taken over its address, *lost* if it has been unreachable for a long time,
 //! and *usable* if it is active and responds. A group's *preferred leader* is the first node in its list of replicas.
@@ -12,7 +12,9 @@ use omma_proto::v1::MoveReason;
 use omma_proto_internal::v1::{Group, Node};
 
 use super::{ClusterView, GroupView, Health, MAX_CONCURRENT_MOVES, Step};
+use crate::moves::NO_NODE;
 use crate::nodes::is_active;
+use crate::replication::replication_factor;
 
 /// Two nodes are rebalanced only if their numbers of replicas or leaders differ by at least this much. With a
 /// difference of one, a move would just reverse the imbalance.
@@ -25,7 +27,7 @@ struct Load {
     images: u64,
 }
 
-/// A move of a group's replica from one node to another.
+/// A move of a group's replica from one node to another. One of the two may be [`NO_NODE`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Move {
     pub(super) group: GroupId,
@@ -48,7 +50,8 @@ impl Move {
 /// How much a move improves the placement. Greater is better, and the fields are in order of priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Benefit {
-    zones_gained: i64,
+    /// How many pairs of replicas no longer share a zone.
+    pairs_separated: i64,
     /// How many more replicas the source has than the target.
     imbalance: i64,
     /// The number of images on the target. Fewer is better.
@@ -84,6 +87,7 @@ impl<'a> Placement<'a> {
             if let Some(replica_move) = &group.r#move {
                 replicas.remove(&replica_move.from_node_id);
                 replicas.insert(replica_move.to_node_id);
+                replicas.remove(&NO_NODE);
             }
             placement.add_group(group.group_id, replicas, image_count(view, group.group_id));
         }
@@ -100,21 +104,23 @@ impl<'a> Placement<'a> {
         self.groups.insert(group, replicas);
     }
 
-    fn zone_count(&self, nodes: impl Iterator<Item = NodeId>) -> usize {
-        let zones: BTreeSet<&str> = nodes
-            .map(|node| self.zones.get(&node).copied().unwrap_or_default())
-            .collect();
-        zones.len()
+    /// Counts the pairs of `nodes` that share a zone. The fewer there are, the more evenly the nodes are spread. The
+    /// number of zones would not tell five replicas in the zones a, a, b, b, c from those in a, a, a, b, c.
+    fn same_zone_pairs(&self, nodes: impl Iterator<Item = NodeId>) -> usize {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for node in nodes {
+            *counts
+                .entry(self.zones.get(&node).copied().unwrap_or_default())
+                .or_default() += 1;
+        }
+        counts.values().map(|count| count * (count - 1) / 2).sum()
     }
 
-    /// Returns the number of zones that a group would span after a move.
-    fn zone_count_after(&self, candidate: Move) -> usize {
+    /// Counts the pairs of a group's replicas that would share a zone after a move.
+    fn same_zone_pairs_after(&self, candidate: Move) -> usize {
         let replicas = self.groups.get(&candidate.group).into_iter().flatten().copied();
-        self.zone_count(
-            replicas
-                .filter(|replica| *replica != candidate.from)
-                .chain([candidate.to]),
-        )
+        let replicas = replicas.chain([candidate.to]);
+        self.same_zone_pairs(replicas.filter(|replica| *replica != candidate.from && *replica != NO_NODE))
     }
 
     /// Returns the usable nodes that have no replica of `group`.
@@ -126,37 +132,57 @@ impl<'a> Placement<'a> {
             .filter(move |node| replicas.is_none_or(|replicas| !replicas.contains(node)))
     }
 
-    /// Returns the best move for a replica that must leave `from`: the one that keeps the group in the most zones, and
-    /// then the one whose target has the lowest load.
-    fn best_eviction(&self, group: GroupId, from: NodeId) -> Option<Move> {
+    /// Returns the best move for a replica that must leave `from`, or for a new one if that is [`NO_NODE`]: the one
+    /// that spreads the group most evenly over zones, and then the one whose target has the lowest load.
+    fn best_target(&self, group: GroupId, from: NodeId) -> Option<Move> {
         self.possible_targets(group)
             .map(|to| Move { group, from, to })
             .min_by_key(|candidate| {
-                let zone_count = self.zone_count_after(*candidate);
                 let load = self.loads.get(&candidate.to).copied();
-                (Reverse(zone_count), load, candidate.to)
+                (self.same_zone_pairs_after(*candidate), load, candidate.to)
             })
     }
 
+    /// Chooses the replica that a group with too many loses. One that does not count toward a quorum goes first, then
+    /// one that must leave its node anyway. After that, the zones decide, and then the highest load.
+    fn best_removal(&self, view: &ClusterView, group: GroupId) -> Option<Move> {
+        let group_view = view.groups.get(&group)?;
+        let to = NO_NODE;
+        let candidates = self.groups.get(&group)?.iter().map(|&from| Move { group, from, to });
+        // `false` sorts first.
+        candidates.min_by_key(|candidate| {
+            let node = candidate.from;
+            let load = self.loads.get(&node).map(|load| load.replicas);
+            (
+                group_view.voters.contains(&node),
+                view.is_available(group_view, node),
+                view.eviction_reason(node).is_none(),
+                self.same_zone_pairs_after(*candidate),
+                Reverse(load),
+                node == group_view.leader,
+            )
+        })
+    }
+
     /// Returns the move that improves the placement most, if any does. A move is an improvement if it spreads a group
-    /// over more zones, or if it balances the replicas of two nodes without losing a zone.
+    /// more evenly over zones, or if it balances the replicas of two nodes at no cost to the zones.
     pub(super) fn best_move(&self, is_movable: impl Fn(GroupId) -> bool) -> Option<Move> {
         let mut best: Option<(Benefit, Move)> = None;
         for (&group, replicas) in self.groups.iter().filter(|(group, _)| is_movable(**group)) {
-            let zone_count = self.zone_count(replicas.iter().copied());
+            let pair_count = self.same_zone_pairs(replicas.iter().copied());
             for &from in replicas {
                 let Some(source) = self.loads.get(&from) else { continue };
                 for to in self.possible_targets(group) {
                     let candidate = Move { group, from, to };
                     let target = self.loads.get(&to).copied().unwrap_or_default();
                     let benefit = Benefit {
-                        zones_gained: self.zone_count_after(candidate) as i64 - zone_count as i64,
+                        pairs_separated: pair_count as i64 - self.same_zone_pairs_after(candidate) as i64,
                         imbalance: source.replicas as i64 - target.replicas as i64,
                         target_images: Reverse(target.images),
                     };
 
-                    let balances_nodes = benefit.zones_gained == 0 && benefit.imbalance >= MIN_IMBALANCE as i64;
-                    let is_improvement = benefit.zones_gained > 0 || balances_nodes;
+                    let balances_nodes = benefit.pairs_separated == 0 && benefit.imbalance >= MIN_IMBALANCE as i64;
+                    let is_improvement = benefit.pairs_separated > 0 || balances_nodes;
                     if is_improvement && best.is_none_or(|(best_benefit, _)| benefit > best_benefit) {
                         best = Some((benefit, candidate));
                     }
@@ -197,6 +223,7 @@ impl<'a> Placement<'a> {
         if let Some(replicas) = self.groups.get_mut(&replica_move.group) {
             replicas.remove(&replica_move.from);
             replicas.insert(replica_move.to);
+            replicas.remove(&NO_NODE);
         }
         if let Some(source) = self.loads.get_mut(&replica_move.from) {
             source.replicas -= 1;
@@ -209,7 +236,29 @@ impl<'a> Placement<'a> {
     }
 }
 
-/// Returns the moves to start now. Balancing waits until nothing is being evicted or moved, and no active node is
+/// A change that the replicas of a group must undergo.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Need {
+    FewerReplicas,
+    Eviction(NodeId, MoveReason),
+    MoreReplicas,
+}
+
+/// Returns what a group needs next. Dropping a surplus replica comes first, because it may make an eviction needless.
+fn next_need(view: &ClusterView, group: &Group) -> Option<Need> {
+    let factor = replication_factor(view.metadata);
+    if group.replicas.len() > factor {
+        return Some(Need::FewerReplicas);
+    }
+
+    let eviction = |node: &NodeId| Some(Need::Eviction(*node, view.eviction_reason(*node)?));
+    // A recovery from quorum loss can leave a group short even in a cluster of the first release, which cannot add one.
+    let can_grow = view.metadata.target_replication != 0 && group.replicas.len() < factor;
+    let growth = can_grow.then_some(Need::MoreReplicas);
+    group.replicas.iter().find_map(eviction).or(growth)
+}
+
+/// Returns the moves to start now. Balancing waits until no group needs a move or has one, and no active node is
 /// temporarily offline.
 pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
     let mut placement = Placement::from_view(view);
@@ -220,25 +269,24 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
         .collect();
     let mut move_count = active_moves.count();
 
-    let mut steps = Vec::new();
-    let mut needs_eviction = false;
-    for group in view.metadata.groups.iter().filter(|group| is_stable(view, group)) {
-        let replica_to_evict = group
-            .replicas
-            .iter()
-            .find_map(|node| Some((*node, view.eviction_reason(*node)?)));
-        let Some((from, reason)) = replica_to_evict else {
-            continue;
-        };
-        needs_eviction = true;
+    let stable_groups = view.metadata.groups.iter().filter(|group| is_stable(view, group));
+    let mut needs: Vec<(GroupId, Need)> = stable_groups
+        .filter_map(|group| Some((group.group_id, next_need(view, group)?)))
+        .collect();
+    needs.sort_by_key(|(_, need)| *need == Need::MoreReplicas);
 
-        let Some(eviction) = placement.best_eviction(group.group_id, from) else {
-            continue;
+    let mut steps = Vec::new();
+    for &(group, need) in &needs {
+        let (best, reason) = match need {
+            Need::FewerReplicas => (placement.best_removal(view, group), MoveReason::Replication),
+            Need::Eviction(from, reason) => (placement.best_target(group, from), reason),
+            Need::MoreReplicas => (placement.best_target(group, NO_NODE), MoveReason::Replication),
         };
+        let Some(best) = best else { continue };
         // If the best target is receiving another replica, postpone this move instead of choosing a worse target.
-        if move_count < MAX_CONCURRENT_MOVES && busy_targets.insert(eviction.to) {
-            placement.apply(eviction, image_count(view, group.group_id));
-            steps.push(eviction.into_start_step(reason));
+        if move_count < MAX_CONCURRENT_MOVES && (best.to == NO_NODE || busy_targets.insert(best.to)) {
+            placement.apply(best, image_count(view, group));
+            steps.push(best.into_start_step(reason));
             move_count += 1;
         }
     }
@@ -248,7 +296,7 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
         .nodes
         .iter()
         .any(|node| is_active(node) && view.health(node.node_id) == Health::Offline);
-    if needs_eviction || move_count > 0 || is_any_node_offline {
+    if !needs.is_empty() || move_count > 0 || is_any_node_offline {
         return steps;
     }
     balancing_moves(view, placement)
@@ -289,7 +337,7 @@ fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let matches_metadata = |group_view: &GroupView| {
         group_view.is_membership_committed
             && !group_view.is_joint_consensus
-            && group_view.learners.is_empty()
+            && view.other_learners(group_view).next().is_none()
             && group_view.voters.is_subset(&replicas)
             && replicas.difference(&group_view.voters).all(is_replaced)
     };

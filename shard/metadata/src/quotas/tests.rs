@@ -4,7 +4,7 @@ use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_
 use omma_proto::v1::Subscription;
 use omma_proto_internal::v1::metadata_command::Command;
 use omma_proto_internal::v1::metadata_outcome::Outcome;
-use omma_proto_internal::v1::{DeleteCollection, RestoreCollection, SetAlias};
+use omma_proto_internal::v1::{DeleteCollection, MetadataCommand, RestoreCollection, SetAlias};
 use omma_raft::LogIndex;
 use prost::Message;
 use rand::rngs::StdRng;
@@ -12,8 +12,10 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::random_commands::{form_cluster, random_command};
+use crate::state;
 use crate::state_machine::MAX_SNAPSHOT_BYTES;
-use crate::testing::{collection, create_collection_command, empty_cluster};
+use crate::testing::{apply_at, collection, create_collection_command, empty_cluster};
 
 fn small_quotas() -> Quotas {
     Quotas {
@@ -31,7 +33,7 @@ fn run(metadata: &mut Metadata, quotas: &Quotas, command: Command) -> Result<(),
         command: Some(command),
         request: None,
     };
-    dry_run(metadata, command.clone(), quotas)?;
+    Ledger::default().dry_run(metadata, command.clone(), quotas)?;
     let outcome = state::apply(metadata, LogIndex(metadata.version + 1), command).outcome;
     assert!(matches!(outcome, Some(Outcome::Done(_))), "{outcome:?}");
     Ok(())
@@ -144,7 +146,11 @@ fn restore(target: &mut Metadata, source: &Metadata, order: &[Collection], quota
     for saved in order {
         let command = Command::RestoreCollection(RestoreCollection {
             collection: Some(saved.clone()),
-            subscriptions: subscriptions::collection_subscriptions(source, saved.uid()).to_vec(),
+            subscriptions: subscriptions::collection_subscriptions(source, saved.uid())
+                .iter()
+                .cloned()
+                .map(Shared::into_inner)
+                .collect(),
             backup_id: String::new(),
         });
         run(target, quotas, command)?;
@@ -205,4 +211,87 @@ fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
 
     let max_fields = MAX_PROJECTION_BYTES as usize / resources.weight_bytes();
     assert!(max_fields * metadata_bytes < MAX_SNAPSHOT_BYTES / 7);
+}
+
+/// Checks a command by measuring all collections before and after it.
+fn check_by_measuring_all(old: &Metadata, new: &Metadata, quotas: &Quotas) -> Result<(), ApiError> {
+    let amount = |metadata, scope, index: usize| -> u64 {
+        let is_in_scope = |collection: &Collection| match scope {
+            QuotaScope::Cluster => true,
+            QuotaScope::Tenant(tenant) => collection.tenant == tenant,
+            QuotaScope::Credentials => {
+                !collection.tenant.is_empty() && quotas.caller_collections.contains(&collection.name)
+            }
+        };
+        let usages = usage_by_collection(metadata, is_in_scope);
+        usages.iter().map(|(_, usage)| usage[index]).sum()
+    };
+    let mut scopes = vec![QuotaScope::Cluster];
+    let tenants = usage_by_tenant(new).into_keys().filter(|tenant| !tenant.is_empty());
+    scopes.extend(tenants.map(QuotaScope::Tenant));
+    scopes.push(QuotaScope::Credentials);
+
+    for (index, resource) in RESOURCES.iter().enumerate() {
+        for &scope in &scopes {
+            let used = amount(new, scope, index);
+            if used > amount(old, scope, index) {
+                resource.check(scope, used, amount(new, QuotaScope::Cluster, index) - used, quotas)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_ledger_agrees_with_measuring_all_collections() {
+    let quotas = Quotas {
+        collections: 8,
+        aliases: 5,
+        jobs: 12,
+        filter_jobs: 6,
+        background_fields: 3,
+        subscriptions: 16,
+        subscription_mib: 1,
+        caller_collections: vec!["c0".into(), "c1".into()],
+        ..Quotas::default()
+    };
+    let mut ledger = Ledger::default();
+    let mut rejection_count = 0;
+    for seed in 0..6 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut metadata = Metadata::default();
+        apply_at(&mut metadata, 1, form_cluster());
+        for index in 2..500 {
+            let command = random_command(&metadata, &mut rng);
+            let mut updated = metadata.clone();
+            state::apply(&mut updated, LogIndex(index), command.clone());
+
+            // The ledger also has to catch up with commands that it has not checked.
+            if rng.random_bool(0.9) {
+                let error = ledger.dry_run(&metadata, command, &quotas).err();
+                let expected = check_by_measuring_all(&metadata, &updated, &quotas).err();
+                assert_eq!(format!("{error:?}"), format!("{expected:?}"), "seed {seed}");
+                let tenants = ledger.tenants.iter().map(|(tenant, usage)| (tenant.as_str(), *usage));
+                assert!(tenants.eq(usage_by_tenant(&metadata)), "seed {seed}");
+                if error.is_some() {
+                    rejection_count += 1;
+                    continue;
+                }
+            }
+            metadata = updated;
+        }
+    }
+    assert!(rejection_count > 50, "only {rejection_count} commands exceeded a quota");
+}
+
+#[test]
+fn the_ids_of_a_subscription_do_not_count() {
+    let without_ids = subscription(CollectionUid(0), "s");
+    let with_ids = SubscriptionEntry {
+        id: 300,
+        collection_uid: u64::MAX,
+        field_id: 1,
+        ..without_ids.clone()
+    };
+    assert_eq!(subscriptions::quota_bytes(&with_ids.into()), without_ids.encoded_len());
 }

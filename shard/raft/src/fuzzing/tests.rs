@@ -87,6 +87,7 @@ fn sample_raft_messages() -> Vec<Vec<u8>> {
         vote,
         applied: Some(applied),
         to: 2,
+        ..Default::default()
     };
     use internal::append_response::Result as AppendResult;
     let append_response = |result| internal::AppendResponse { result: Some(result) }.encode_to_vec();

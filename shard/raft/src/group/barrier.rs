@@ -25,6 +25,8 @@ use crate::broken;
 pub enum Barrier {
     /// Every write that was acknowledged before the read started. Only the leader can serve such a read.
     Linearizable,
+    /// The same writes as [`Self::Linearizable`], on any replica that can catch up with the leader promptly.
+    UpToDate,
     /// Every write up to this log index, which comes from a session token (read-your-writes). Any replica can serve
     /// such a read.
     AtLeast(LogIndex),
@@ -36,7 +38,7 @@ impl Replica {
     /// Waits until this replica's state satisfies `barrier`, and returns the applied index.
     ///
     /// # Errors
-    /// - `NOT_LEADER` for a linearizable read on a follower.
+    /// - `NOT_LEADER` for a linearizable read on a follower, and for [`Barrier::UpToDate`] on one that lags.
     /// - `INVALID_ARGUMENT` if the group cannot have written the index in [`Barrier::AtLeast`].
     /// - `GROUP_UNAVAILABLE` if the leader cannot reach a quorum, or a follower does not learn of the index in time.
     /// - `DEADLINE_EXCEEDED` if `deadline` passes first.
@@ -44,13 +46,30 @@ impl Replica {
         Box::pin(async move {
             match barrier {
                 // `broken` injects deliberate faults for tests. In normal builds, this guard is always true.
-                Barrier::Linearizable if !broken::serves_stale_reads() => self.confirm_leadership(deadline).await,
+                Barrier::Linearizable | Barrier::UpToDate if !broken::serves_stale_reads() => {
+                    if barrier == Barrier::UpToDate && !self.is_leader() {
+                        return Box::pin(self.catch_up_for_read(deadline)).await;
+                    }
+                    self.wait_as_leader(deadline).await
+                }
                 Barrier::AtLeast(index) if self.status().applied_index < index => {
                     self.wait_until_applied(index, deadline).await
                 }
                 _ => Ok(self.status().applied_index),
             }
         })
+    }
+
+    /// Confirms that this replica is the leader, and waits until it has applied all that any replica may have.
+    ///
+    /// A follower can apply an entry before its leader does. Once a read has seen it there, later reads must see it too.
+    async fn wait_as_leader(&self, deadline: Deadline) -> Result<LogIndex, GroupError> {
+        let announced_index = LogIndex(self.inner.lease.announced_index());
+        let applied_index = self.confirm_leadership(deadline).await?;
+        if applied_index >= announced_index {
+            return Ok(applied_index);
+        }
+        self.wait_for_applied_index(announced_index, deadline).await
     }
 
     /// Waits until the entry at `index` is applied, and returns the applied index.
@@ -75,7 +94,15 @@ impl Replica {
                 self.wait_until_index_is_known(index, deadline).await?;
             }
         }
+        self.wait_for_applied_index(index, deadline).await
+    }
 
+    /// Waits until the entry at `index`, which is known to exist, is applied. Returns the applied index.
+    pub(super) async fn wait_for_applied_index(
+        &self,
+        index: LogIndex,
+        deadline: Deadline,
+    ) -> Result<LogIndex, GroupError> {
         let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index.0);
         if self.wait_for(deadline.remaining(), is_applied).await? {
             Ok(self.status().applied_index)
@@ -114,7 +141,7 @@ impl Replica {
 
     /// Confirms that this replica is the leader, and returns an applied index that covers every write acknowledged so
     /// far. Uses the lease if it is valid.
-    async fn confirm_leadership(&self, deadline: Deadline) -> Result<LogIndex, GroupError> {
+    pub(super) async fn confirm_leadership(&self, deadline: Deadline) -> Result<LogIndex, GroupError> {
         let now = Instant::now();
         let lease = &self.inner.lease;
         let read_index = lease.read_index(&self.inner.raft.metrics().borrow_watched(), now);

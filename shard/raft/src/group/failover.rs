@@ -38,7 +38,7 @@ impl LeaderContact {
         *self.0.lock() = Instant::now();
     }
 
-    fn latest(&self) -> Instant {
+    pub(super) fn latest(&self) -> Instant {
         *self.0.lock()
     }
 }

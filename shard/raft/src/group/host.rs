@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::error::GroupError;
 use super::failover::{LeaderContact, watch_leader};
+use super::follower_reads::FollowerReads;
 use super::lease::Lease;
 use super::network::Network;
 use super::peers::{AddressBook, Peers};
@@ -25,6 +26,7 @@ use super::state_machine_adapter::StateMachineAdapter;
 use super::storage::log_store::LogStore;
 use super::storage::purging::{SnapshotTransfers, run_purge_loop};
 use super::storage::shared_log::SharedLog;
+use super::throttle::Throttle;
 use super::ticks::pause_ticks_while_alone;
 use super::timings::RaftTimings;
 use super::types::Raft;
@@ -42,6 +44,7 @@ pub struct RaftHost {
     /// Used to reject incoming entries and snapshots when the disk is nearly full.
     pub(super) disk_space: DiskSpace,
     timings: RaftTimings,
+    snapshot_throttle: Arc<Throttle>,
     pub(super) peers: Arc<Peers>,
     pub(super) shared_log: Arc<SharedLog>,
     running_replicas: Mutex<HashMap<GroupId, Replica>>,
@@ -68,6 +71,7 @@ impl RaftHost {
             node_id,
             data_dir: data_dir.to_owned(),
             disk_space,
+            snapshot_throttle: Arc::new(Throttle::new(timings.snapshot_bytes_per_second)),
             timings,
             peers: Arc::new(Peers::new(addresses, dialer)),
             shared_log,
@@ -136,9 +140,9 @@ impl RaftHost {
         let snapshot_transfers = SnapshotTransfers::default();
         let network = Network {
             group,
-            local_node: self.node_id,
             peers: self.peers.clone(),
             snapshot_transfers: snapshot_transfers.clone(),
+            snapshot_throttle: self.snapshot_throttle.clone(),
             lease: lease.clone(),
             heartbeat_timeout: self.timings.election_max,
         };
@@ -191,7 +195,8 @@ impl RaftHost {
             peers: self.peers.clone(),
             lease,
             leader_contact,
-            snapshot_lock: Default::default(),
+            follower_reads: FollowerReads::default(),
+            last_snapshot: Default::default(),
             vote_blackout_end,
             has_caught_up: Default::default(),
             max_election_time: self.timings.election_max * 2,

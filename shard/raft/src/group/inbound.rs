@@ -1,35 +1,30 @@
 //! The server side of `RaftService`: routes the Raft RPCs of other nodes to this node's replicas.
 
-use std::io;
-use std::path::Path;
+mod snapshots;
+
 use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt, future, stream};
+use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
-use omma_proto_internal::v1::install_snapshot_request::Message;
 use omma_proto_internal::v1::raft_service_server::RaftService;
 use omma_proto_internal::v1::*;
 use omma_server::serve::ConnectInfo;
-use omma_server::threads::blocking;
 use openraft::raft::AppendEntriesRequest;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
+pub(super) use self::snapshots::LastTransfer;
 use super::error::GroupError;
 use super::host::RaftHost;
 use super::replica::Replica;
-use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotSpool};
-use super::types::{Snapshot, TypeConfig};
+use super::types::TypeConfig;
 use super::wire::{self, MalformedMessage};
-use crate::disk_space::DiskSpace;
-use crate::state_machine::SnapshotChunks;
+use crate::LogIndex;
 
 type RpcResult<T> = Result<Response<T>, Status>;
-/// The messages of one snapshot transfer: a header, any number of chunks, and a trailer.
-type SnapshotMessages = BoxStream<'static, Result<InstallSnapshotRequest, Status>>;
 
 impl From<MalformedMessage> for Status {
     fn from(error: MalformedMessage) -> Self {
@@ -146,6 +141,11 @@ impl RaftService for RaftApi {
         Ok(Response::new(responses.try_flatten_stream().boxed()))
     }
 
+    /// Tells the leader from where to send a snapshot.
+    async fn offer_snapshot(&self, request: Request<SnapshotHeader>) -> RpcResult<OfferSnapshotResponse> {
+        Ok(Response::new(self.0.handle_snapshot_offer(request.get_ref())?))
+    }
+
     /// Receives and installs a snapshot from the leader.
     async fn install_snapshot(
         &self,
@@ -154,6 +154,15 @@ impl RaftService for RaftApi {
         let messages = request.into_inner().boxed();
         let response = self.0.handle_snapshot(messages).await?;
         Ok(Response::new(response))
+    }
+
+    /// Handles a follower's request for the index that its linearizable reads must wait for.
+    async fn get_read_index(&self, request: Request<GetReadIndexRequest>) -> RpcResult<GetReadIndexResponse> {
+        let deadline = Deadline::from_metadata(request.metadata());
+        let request = request.into_inner();
+        let replica = self.0.find_replica(request.group_id, request.to)?;
+        let LogIndex(log_index) = replica.read_index_as_leader(deadline).await?;
+        Ok(Response::new(GetReadIndexResponse { log_index }))
     }
 
     /// Handles the leader's announcement of a leadership transfer (Raft's TimeoutNow).
@@ -194,71 +203,5 @@ impl RaftHost {
             self.disk_space.check_room_for_log().map_err(GroupError::from)?;
         }
         Ok(wire::decode_append_request(request)?)
-    }
-
-    /// Spools a snapshot to a temporary file, verifies its checksum, and installs it.
-    pub(super) async fn handle_snapshot(
-        &self,
-        mut messages: SnapshotMessages,
-    ) -> Result<InstallSnapshotResponse, Status> {
-        let Message::Header(header) = next_snapshot_message(&mut messages).await? else {
-            return Err(MalformedMessage("the snapshot does not start with a header".into()).into());
-        };
-        let replica = self.find_replica(header.group_id, header.to)?;
-        let (vote, meta) = wire::decode_snapshot_header(&header)?;
-
-        // Allow one transfer per replica at a time, to bound the disk space of spooled snapshots.
-        let Ok(_transfer_guard) = replica.inner.snapshot_lock.try_lock() else {
-            let cause = "this replica is already receiving a snapshot";
-            return Err(replica.unavailable_error(cause).into());
-        };
-        // Receiving a snapshot requires the same reserve of free disk space as storing new images.
-        self.disk_space.check_room_for_images().map_err(GroupError::from)?;
-
-        let data_dir = self.data_dir.clone();
-        let disk_space = self.disk_space.clone();
-        let chunks = blocking(move || spool_snapshot(&data_dir, &disk_space, messages)).await?;
-
-        let snapshot = Snapshot { meta, snapshot: chunks };
-        let result = replica.inner.raft.install_full_snapshot(vote, snapshot).await;
-        let response = result.map_err(|_| GroupError::stopped(header.group_id))?;
-        Ok(wire::encode_snapshot_response(&response.vote))
-    }
-}
-
-/// Waits for the next message of a snapshot transfer. Fails if the transfer stalls, or if the stream ends.
-async fn next_snapshot_message(messages: &mut SnapshotMessages) -> Result<Message, Status> {
-    let next = tokio::time::timeout(SNAPSHOT_STALL_TIMEOUT, messages.next())
-        .await
-        .map_err(|_| Status::deadline_exceeded("the snapshot transfer has stalled"))?;
-    let request = next.ok_or_else(|| MalformedMessage("the snapshot ends without a trailer".into()))??;
-
-    let message = request
-        .message
-        .ok_or_else(|| MalformedMessage("empty snapshot message".into()))?;
-    Ok(message)
-}
-
-/// Writes the chunks that follow the header to a temporary file in `dir`, and verifies them against the trailer. Blocks
-/// the calling thread. Fails before the file takes the disk space that the store and the Raft log need.
-fn spool_snapshot(
-    dir: &Path,
-    disk_space: &DiskSpace,
-    mut messages: SnapshotMessages,
-) -> Result<SnapshotChunks, Status> {
-    let to_status = |error: io::Error| Status::internal(format!("cannot receive the snapshot: {error}"));
-
-    let mut spool = SnapshotSpool::create(dir).map_err(to_status)?;
-    loop {
-        match Handle::current().block_on(next_snapshot_message(&mut messages))? {
-            Message::Chunk(chunk) => {
-                disk_space
-                    .check_room_for_optional_file(chunk.len() as u64)
-                    .map_err(GroupError::from)?;
-                spool.append(&chunk).map_err(to_status)?;
-            }
-            Message::Trailer(trailer) => return spool.finish(&trailer).map_err(to_status),
-            Message::Header(_) => return Err(to_status(io::Error::other("unexpected second header"))),
-        }
     }
 }

@@ -37,6 +37,10 @@ pub(super) struct Lease {
     /// The highest log index that may have been acknowledged to a client. The applied index in the metrics can lag
     /// behind it.
     acknowledged_index: AtomicU64,
+    /// The highest log index that this replica has begun to apply.
+    applying_index: AtomicU64,
+    /// The highest commit index that this replica has sent to another one, which may have applied it since.
+    announced_index: AtomicU64,
     contacts: Mutex<FollowerContacts>,
 }
 
@@ -57,6 +61,8 @@ impl Lease {
             revoked_term: AtomicU64::new(0),
             membership_changed: AtomicBool::new(false),
             acknowledged_index: AtomicU64::new(0),
+            applying_index: AtomicU64::new(0),
+            announced_index: AtomicU64::new(0),
             contacts: Mutex::default(),
         }
     }
@@ -81,6 +87,26 @@ impl Lease {
     /// Records that the entries up to `index` have been applied. Call this before acknowledging them to clients.
     pub(super) fn record_acknowledged(&self, index: u64) {
         self.acknowledged_index.fetch_max(index, Ordering::SeqCst);
+    }
+
+    /// Records that the entries up to `index` are about to become visible on this replica.
+    pub(super) fn record_applying(&self, index: u64) {
+        self.applying_index.fetch_max(index, Ordering::SeqCst);
+    }
+
+    /// Records that another replica is about to be told that the entries up to `index` are committed.
+    pub(super) fn record_announced(&self, index: u64) {
+        self.announced_index.fetch_max(index, Ordering::SeqCst);
+    }
+
+    /// Returns the highest log index that another replica may have applied because of this leader.
+    pub(super) fn announced_index(&self) -> u64 {
+        self.announced_index.load(Ordering::SeqCst)
+    }
+
+    /// Returns the highest log index that a read may have seen on this leader, or on another replica because of it.
+    pub(super) fn visible_index(&self) -> u64 {
+        self.announced_index().max(self.applying_index.load(Ordering::SeqCst))
     }
 
     /// Records that `node` accepted a message that this replica sent at `sent_at`, as the leader of `term`.

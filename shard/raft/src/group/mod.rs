@@ -7,18 +7,20 @@
 //! | concern | modules |
 //! |---|---|
 //! | writes | `proposals` batches commands for Raft; `state_machine_adapter` applies them once they are committed |
-//! | consistent reads | `barrier` waits until the state is fresh enough; `lease` lets the leader skip the quorum round trip |
+//! | consistent reads | `barrier` waits until the state is fresh enough; `lease` lets the leader skip the quorum round trip; `follower_reads` lets the others serve them too |
 //! | elections | `failover` replaces a silent leader quickly; `vote_blackout` delays voting after a restart |
 //! | membership changes | `members`; `force_quorum` bypasses consensus after a majority is lost |
 //! | persistence | `storage` implements openraft's log storage on the write-ahead log in `crate::log` |
 //! | erasure | `erasure` removes applied entries from the disk |
-//! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them; `snapshot` receives snapshots |
+//! | RPCs | `network` sends them over the connections in [`peers`]; `inbound` serves them |
+//! | snapshots | `snapshot` verifies and spools them; `throttle` limits the rate at which they are sent |
 //! | encoding | `wire` converts between openraft's types and protobuf, for both the network and the disk |
 
 mod barrier;
 mod erasure;
 pub mod error;
 mod failover;
+mod follower_reads;
 mod force_quorum;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
@@ -35,6 +37,7 @@ mod snapshot;
 mod state_machine_adapter;
 pub mod status;
 mod storage;
+mod throttle;
 mod ticks;
 pub mod timings;
 mod types;

@@ -7,34 +7,36 @@
 //! Every AppendEntries request that a follower accepts is reported to the [`Lease`], with the time at which it was
 //! sent. From those times, the lease determines how long the leader may serve reads without contacting a quorum.
 
+mod snapshots;
+
 use std::collections::VecDeque;
+use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto_internal::v1 as proto;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::errors::{ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use openraft::{BasicNode, Instant as _, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{BasicNode, EntryPayload, Instant as _, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::lease::Lease;
 use super::peers::{Peer, Peers};
-use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotChecksum};
+use super::snapshot::SnapshotData;
 use super::storage::purging::SnapshotTransfers;
+use super::throttle::Throttle;
 use super::types::{Instant, RpcError, Snapshot, TypeConfig, Vote};
-use super::wire::{self, MalformedMessage, VoteKind};
-use crate::state_machine::{SnapshotChunks, StateMachineError};
+use super::wire::{self, VoteKind};
 
 /// An append stream is closed and reopened if a request has had no response for this long. The timeout is generous
 /// because a follower responds only after its fsync, and because detecting dead followers is the job of the heartbeats.
@@ -43,18 +45,14 @@ const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(1250);
 /// Timeout for opening an append stream, which takes a round trip and sometimes a new connection.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for the follower to install a snapshot, after it has been sent completely.
-const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// Number of snapshot chunks that are read ahead of the network.
-const SNAPSHOT_READ_AHEAD_CHUNKS: usize = 4;
 
 /// Creates the clients with which one replica reaches the other members of its group.
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) group: GroupId,
-    pub(super) local_node: NodeId,
     pub(super) peers: Arc<Peers>,
     pub(super) snapshot_transfers: SnapshotTransfers,
+    pub(super) snapshot_throttle: Arc<Throttle>,
     pub(super) lease: Arc<Lease>,
     /// How long to wait for the response to a heartbeat. It must cover the lease: followers that receive heartbeats
     /// elect no other leader, so a leader that discarded their slow responses would block its group indefinitely.
@@ -77,6 +75,8 @@ struct AppendStream {
     responses: tonic::Streaming<proto::AppendResponse>,
     /// The requests that have no response yet, oldest first. Responses arrive in the same order.
     in_flight: Arc<Mutex<VecDeque<SentRequest>>>,
+    /// Whether the requests have ended before one that [`replays_history`].
+    is_withheld: Arc<AtomicBool>,
 }
 
 /// What the lease needs to know about an AppendEntries request.
@@ -87,8 +87,9 @@ struct SentRequest {
 }
 
 impl SentRequest {
-    /// Describes `request` as being sent now.
-    fn new(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+    /// Describes `request` as being sent now, and tells `lease` of the commit index that it announces.
+    fn new(request: &AppendEntriesRequest<TypeConfig>, lease: &Lease) -> Self {
+        lease.record_announced(request.leader_commit.map_or(0, |id| id.index));
         Self {
             term: request.vote.leader_id.term,
             sent_at: Instant::now(),
@@ -116,8 +117,32 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-fn malformed_response(error: MalformedMessage) -> RpcError {
-    NetworkError::new(&error).into()
+/// Converts any failure of an RPC to `Unreachable`, because openraft retries its other errors without a pause.
+fn rpc_error(error: impl Error + 'static) -> RpcError {
+    Unreachable::new(&error).into()
+}
+
+fn timeout_error(waited: Duration) -> RpcError {
+    Unreachable::from_string(format!("no response within {waited:?}")).into()
+}
+
+/// Returns whether `request` would give the start of the log to a `target` that is no founding member of the group.
+fn replays_history(request: &AppendEntriesRequest<TypeConfig>, target: NodeId) -> bool {
+    let first_entry = request.entries.first().filter(|_| request.prev_log_id.is_none());
+    first_entry.is_some_and(
+        |entry| matches!(&entry.payload, EntryPayload::Membership(founders) if founders.get_node(&target).is_none()),
+    )
+}
+
+/// Waits up to `rpc_timeout` for the `response` to an RPC.
+async fn await_response<T>(
+    rpc_timeout: Duration,
+    response: impl Future<Output = Result<tonic::Response<T>, Status>>,
+) -> Result<T, RpcError> {
+    match timeout(rpc_timeout, response).await {
+        Ok(response) => response.map(tonic::Response::into_inner).map_err(rpc_error),
+        Err(_) => Err(timeout_error(rpc_timeout)),
+    }
 }
 
 impl PeerClient {
@@ -126,40 +151,7 @@ impl PeerClient {
         self.network
             .peers
             .get(self.target, &self.membership_address)
-            .map_err(|error| Unreachable::new(&error).into())
-    }
-
-    fn timeout_error(&self, rpc: RPCTypes, rpc_timeout: Duration) -> RpcError {
-        Timeout {
-            action: rpc,
-            id: self.network.local_node,
-            target: self.target,
-            timeout: rpc_timeout,
-        }
-        .into()
-    }
-
-    /// Converts a gRPC error to openraft's error type.
-    fn status_error(&self, rpc: RPCTypes, rpc_timeout: Duration, status: &Status) -> RpcError {
-        match status.code() {
-            Code::Unavailable => Unreachable::new(status).into(),
-            Code::DeadlineExceeded | Code::Cancelled => self.timeout_error(rpc, rpc_timeout),
-            _ => NetworkError::new(status).into(),
-        }
-    }
-
-    /// Waits up to `rpc_timeout` for the `response` to an RPC.
-    async fn await_response<T>(
-        &self,
-        rpc: RPCTypes,
-        rpc_timeout: Duration,
-        response: impl Future<Output = Result<tonic::Response<T>, Status>>,
-    ) -> Result<T, RpcError> {
-        match timeout(rpc_timeout, response).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(self.status_error(rpc, rpc_timeout, &status)),
-            Err(_) => Err(self.timeout_error(rpc, rpc_timeout)),
-        }
+            .map_err(rpc_error)
     }
 
     /// Tells the lease that the target has accepted `request`.
@@ -177,10 +169,8 @@ impl PeerClient {
         let mut client = self.peer()?.control;
         let request = wire::encode_vote_request(self.network.group, self.target, request, kind);
 
-        let response = self
-            .await_response(RPCTypes::Vote, rpc_timeout, client.vote(request))
-            .await?;
-        wire::decode_vote_response(&response).map_err(malformed_response)
+        let response = await_response(rpc_timeout, client.vote(request)).await?;
+        wire::decode_vote_response(&response).map_err(rpc_error)
     }
 
     /// Opens a stream that sends each of the `requests` as soon as openraft produces it.
@@ -192,23 +182,32 @@ impl PeerClient {
         let group = self.network.group;
         let target = self.target;
 
+        let is_withheld = Arc::new(AtomicBool::new(false));
+        let requests = requests.take_while({
+            let is_withheld = is_withheld.clone();
+            move |request| {
+                let must_withhold = replays_history(request, target);
+                is_withheld.store(must_withhold, Ordering::Release);
+                std::future::ready(!must_withhold)
+            }
+        });
+
         let in_flight = Arc::new(Mutex::new(VecDeque::new()));
         let outbound_messages = requests.map({
             let in_flight = in_flight.clone();
+            let lease = self.network.lease.clone();
             move |request| {
-                in_flight.lock().push_back(SentRequest::new(&request));
+                in_flight.lock().push_back(SentRequest::new(&request, &lease));
                 wire::encode_append_request(group, target, &request)
             }
         });
 
-        let responses = self
-            .await_response(
-                RPCTypes::AppendEntries,
-                STREAM_OPEN_TIMEOUT,
-                client.stream_append(outbound_messages),
-            )
-            .await?;
-        Ok(AppendStream { responses, in_flight })
+        let responses = await_response(STREAM_OPEN_TIMEOUT, client.stream_append(outbound_messages)).await?;
+        Ok(AppendStream {
+            responses,
+            in_flight,
+            is_withheld,
+        })
     }
 
     /// Waits for the next response on `stream`, or returns `None` if the follower has closed it.
@@ -222,7 +221,7 @@ impl PeerClient {
             match timeout(STALL_CHECK_INTERVAL, stream.responses.message()).await {
                 Ok(Ok(Some(response))) => {
                     let request = stream.in_flight.lock().pop_front();
-                    let result = wire::decode_append_response(&response).map_err(malformed_response);
+                    let result = wire::decode_append_response(&response).map_err(rpc_error);
 
                     let is_accepted = matches!(result, Ok(Ok(_)));
                     if is_accepted && let Some(request) = request {
@@ -230,106 +229,24 @@ impl PeerClient {
                     }
                     return Some(result);
                 }
-                Ok(Ok(None)) => return None,
-                Ok(Err(status)) => {
-                    let error = self.status_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT, &status);
-                    return Some(Err(error));
+                Ok(Ok(None)) if stream.is_withheld.load(Ordering::Acquire) => {
+                    return Some(Err(Unreachable::from_string("a new member needs a snapshot").into()));
                 }
+                Ok(Ok(None)) => return None,
+                Ok(Err(status)) => return Some(Err(rpc_error(status))),
                 Err(_) => {
                     let oldest_request = stream.in_flight.lock().front().copied();
                     if oldest_request.is_some_and(|request| request.sent_at.elapsed() > STREAM_STALL_TIMEOUT) {
-                        return Some(Err(self.timeout_error(RPCTypes::AppendEntries, STREAM_STALL_TIMEOUT)));
+                        return Some(Err(timeout_error(STREAM_STALL_TIMEOUT)));
                     }
                 }
             }
         }
     }
-
-    /// Streams `snapshot` to the target, waits until it is installed, and returns the target's vote.
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot, rpc_timeout: Duration) -> Result<Vote, RpcError> {
-        let mut client = self.peer()?.bulk;
-        let header = wire::encode_snapshot_header(self.network.group, self.target, &vote, &snapshot.meta);
-
-        // Reading the chunks blocks, so another thread feeds them to the RPC through a channel.
-        let (sender, receiver) = mpsc::channel(SNAPSHOT_READ_AHEAD_CHUNKS);
-        let sender_task =
-            tokio::task::spawn_blocking(move || send_snapshot_messages(header, snapshot.snapshot, &sender));
-        let outbound_messages = tokio_stream::wrappers::ReceiverStream::new(receiver);
-        let rpc = self.await_response(
-            RPCTypes::InstallSnapshot,
-            rpc_timeout,
-            client.install_snapshot(outbound_messages),
-        );
-        tokio::pin!(rpc);
-
-        let response = tokio::select! {
-            biased;
-            response = &mut rpc => response?,
-            outcome = sender_task => match outcome {
-                Ok(Ok(SendOutcome::Finished)) => match timeout(SNAPSHOT_INSTALL_TIMEOUT, rpc).await {
-                    Ok(response) => response?,
-                    Err(_) => return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_INSTALL_TIMEOUT)),
-                },
-                Ok(Ok(SendOutcome::Stalled)) => {
-                    return Err(self.timeout_error(RPCTypes::InstallSnapshot, SNAPSHOT_STALL_TIMEOUT));
-                }
-                Ok(Err(read_error)) => return Err(NetworkError::new(&read_error).into()),
-                Err(join_error) => return Err(NetworkError::new(&join_error).into()),
-            },
-        };
-        wire::decode_snapshot_response(&response).map_err(malformed_response)
-    }
-}
-
-/// How [`send_snapshot_messages`] ended.
-enum SendOutcome {
-    /// All messages were sent, or the RPC ended early. Either way, the RPC's response tells the result.
-    Finished,
-    /// The network accepted no message for [`SNAPSHOT_STALL_TIMEOUT`].
-    Stalled,
-}
-
-/// Sends a snapshot's header, chunks and trailer to `sender`, as fast as the network accepts them. Blocks the calling
-/// thread.
-///
-/// # Errors
-/// Fails if a chunk cannot be read from the state machine.
-fn send_snapshot_messages(
-    header: proto::SnapshotHeader,
-    chunks: SnapshotChunks,
-    sender: &mpsc::Sender<proto::InstallSnapshotRequest>,
-) -> Result<SendOutcome, StateMachineError> {
-    use proto::install_snapshot_request::Message;
-    let try_send = |message| {
-        let request = proto::InstallSnapshotRequest { message: Some(message) };
-        Handle::current()
-            .block_on(sender.send_timeout(request, SNAPSHOT_STALL_TIMEOUT))
-            .is_ok()
-    };
-
-    let mut checksum = SnapshotChecksum::default();
-    let mut all_sent = try_send(Message::Header(header));
-    for chunk in chunks {
-        if !all_sent {
-            break;
-        }
-        let chunk = chunk?;
-        checksum.update(&chunk);
-        all_sent = try_send(Message::Chunk(chunk));
-    }
-    if all_sent {
-        all_sent = try_send(Message::Trailer(checksum.trailer()));
-    }
-
-    if all_sent || sender.is_closed() {
-        Ok(SendOutcome::Finished)
-    } else {
-        Ok(SendOutcome::Stalled)
-    }
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
-    type SnapshotData = SnapshotChunks;
+    type SnapshotData = SnapshotData;
 
     async fn append_entries(
         &mut self,
@@ -337,15 +254,13 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         _option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let mut client = self.peer()?.control;
-        let sent_request = SentRequest::new(&request);
+        let sent_request = SentRequest::new(&request, &self.network.lease);
         let request = wire::encode_append_request(self.network.group, self.target, &request);
 
         // openraft suggests the heartbeat interval as the timeout, but also accepts later responses.
         let rpc_timeout = self.network.heartbeat_timeout;
-        let response = self
-            .await_response(RPCTypes::AppendEntries, rpc_timeout, client.append(request))
-            .await?;
-        let result = wire::decode_append_response(&response).map_err(malformed_response)?;
+        let response = await_response(rpc_timeout, client.append(request)).await?;
+        let result = wire::decode_append_response(&response).map_err(rpc_error)?;
 
         // A follower that reports a log conflict has still accepted this replica as its leader.
         if !matches!(result, Err(AppendError::HigherVote(_))) {
@@ -403,8 +318,6 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        // While this guard exists, purging keeps the entries that the follower will need after the snapshot.
-        let _transfer_guard = self.network.snapshot_transfers.begin();
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             result = self.send_snapshot(vote, snapshot, option.hard_ttl()) => Ok(SnapshotResponse::new(result?)),
@@ -422,9 +335,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let mut client = self.peer()?.control;
         let request = wire::encode_transfer_request(self.network.group, &request);
         let rpc = client.transfer_leader(request);
-        let response = self
-            .await_response(RPCTypes::TransferLeader, option.hard_ttl(), rpc)
-            .await?;
-        wire::decode_transfer_response(&response).map_err(malformed_response)
+        let response = await_response(option.hard_ttl(), rpc).await?;
+        wire::decode_transfer_response(&response).map_err(rpc_error)
     }
 }

@@ -33,6 +33,11 @@ impl AddressBook {
     pub fn set(&self, node: NodeId, address: impl Into<String>) {
         self.0.write().insert(node, address.into());
     }
+
+    /// Forgets the address of `node`. The connections to it are dropped when the next ones are opened.
+    pub fn remove(&self, node: NodeId) {
+        self.0.write().remove(&node);
+    }
 }
 
 /// The two connections to one node.
@@ -93,6 +98,7 @@ impl Peers {
             control: connect(&self.dialer, &address)?,
             address,
         };
+        connections.retain(|id, _| self.addresses.get(*id).is_some());
         connections.insert(node, peer.clone());
         Ok(peer)
     }

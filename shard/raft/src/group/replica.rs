@@ -1,7 +1,7 @@
 //! The handle through which the rest of the node uses a Raft replica.
 //!
 //! This file covers the replica's lifecycle, leadership transfers, and the conversion of openraft's errors. Its other
-//! methods are in `proposals`, `barrier`, `members` and `status`.
+//! methods are in `proposals`, `barrier`, `follower_reads`, `members` and `status`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +22,8 @@ use tokio::time::Instant;
 
 use super::error::{GroupError, group_name};
 use super::failover::LeaderContact;
+use super::follower_reads::FollowerReads;
+use super::inbound::LastTransfer;
 use super::lease::Lease;
 use super::peers::Peers;
 use super::proposals::ProposalQueue;
@@ -49,8 +51,9 @@ pub(super) struct ReplicaInner {
     pub(super) proposals: ProposalQueue,
     pub(super) lease: Arc<Lease>,
     pub(super) leader_contact: LeaderContact,
-    /// Held while a snapshot is being received.
-    pub(super) snapshot_lock: Mutex<()>,
+    pub(super) follower_reads: FollowerReads,
+    /// What remains of the last incoming snapshot. Locked while a snapshot is being received and installed.
+    pub(super) last_snapshot: Arc<Mutex<Option<LastTransfer>>>,
     /// After a restart, the replica rejects vote requests until this time, when any leader lease that it granted before
     /// the restart has expired. See [`super::vote_blackout`].
     pub(super) vote_blackout_end: Instant,
@@ -275,7 +278,7 @@ impl Replica {
     }
 
     /// Returns a [`Reason::NotLeader`] error, with the leader's ID and address if they are known. Nothing was proposed.
-    fn not_leader_error(&self, leader: Option<NodeId>) -> GroupError {
+    pub(super) fn not_leader_error(&self, leader: Option<NodeId>) -> GroupError {
         let message = format!("this replica is not the leader of {}", group_name(self.group()));
         let mut error = ApiError::new(Reason::NotLeader, message);
 

@@ -1,7 +1,7 @@
 //! Checksums and temporary storage for snapshot transfers.
 //!
-//! The leader streams a snapshot directly from its state machine. The follower spools the chunks to a temporary file,
-//! and installs them only after it has verified the checksum in the trailer.
+//! The leader streams a snapshot directly from its state machine, starting with the derived data. The follower spools
+//! the chunks to temporary files, and installs them only after it has verified the checksum in the trailer.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
@@ -11,14 +11,36 @@ use std::time::Duration;
 use bytes::Bytes;
 use omma_proto_internal::v1 as proto;
 
-use crate::state_machine::{SnapshotChunks, StateMachineError};
+use crate::disk_space::{DiskFull, DiskSpace};
+use crate::state_machine::{DerivedChunks, SnapshotChunks, StateMachineError};
 
 /// A transfer is aborted if it makes no progress for this long.
 pub(super) const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long both sides keep an interrupted transfer. The follower may notice a broken connection only as a stall.
+pub(super) const SNAPSHOT_RESUME_TIMEOUT: Duration = SNAPSHOT_STALL_TIMEOUT.saturating_mul(2);
 /// Maximum size of a received chunk.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
 /// Buffer size for writing and reading the spool file.
 const FILE_BUFFER_BYTES: usize = 1 << 20;
+
+/// The contents of a snapshot.
+pub(super) struct SnapshotData {
+    pub(super) chunks: SnapshotChunks,
+    pub(super) derived_chunks: DerivedChunks,
+}
+
+/// The reason why a snapshot cannot be spooled.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SpoolError {
+    #[error("{cause}")]
+    DiskFull {
+        cause: DiskFull,
+        /// A lower bound on the size of the snapshot, without its derived data.
+        snapshot_bytes: u64,
+    },
+    #[error("cannot receive the snapshot: {0}")]
+    Io(#[from] io::Error),
+}
 
 /// The running size and BLAKE3 hash of a snapshot's chunks. The sender and the receiver each compute it.
 #[derive(Default)]
@@ -44,41 +66,72 @@ impl SnapshotChecksum {
     }
 }
 
-/// The temporary file of a snapshot that is being received. All methods perform blocking I/O.
-///
-/// Each chunk is stored as its length (4 bytes, little-endian) followed by its bytes. The file is never fsynced,
-/// because the leader sends the snapshot again after a crash.
+/// The temporary files of a snapshot that is being received. All methods perform blocking I/O.
 pub(super) struct SnapshotSpool {
-    file: BufWriter<File>,
+    chunks: ChunkFile,
+    /// The total size of `chunks`.
+    chunk_bytes: u64,
+    /// `None` once the derived data has been discarded, because the disk has no room for it.
+    derived_chunks: Option<ChunkFile>,
+    chunk_count: u64,
     checksum: SnapshotChecksum,
+    disk_space: DiskSpace,
 }
 
 impl SnapshotSpool {
-    /// Creates an unnamed file in `dir`. The operating system reclaims its space as soon as it is closed.
-    pub(super) fn create(dir: &Path) -> io::Result<Self> {
-        let file = tempfile::tempfile_in(dir)?;
+    /// Creates unnamed files in `dir`. The operating system reclaims their space as soon as they are closed.
+    pub(super) fn create(dir: &Path, disk_space: DiskSpace) -> io::Result<Self> {
         Ok(Self {
-            file: BufWriter::with_capacity(FILE_BUFFER_BYTES, file),
+            chunks: ChunkFile::create(dir)?,
+            chunk_bytes: 0,
+            derived_chunks: ChunkFile::create(dir).ok(),
+            chunk_count: 0,
             checksum: SnapshotChecksum::default(),
+            disk_space,
         })
     }
 
-    pub(super) fn append(&mut self, chunk: &[u8]) -> io::Result<()> {
-        if chunk.len() > MAX_CHUNK_BYTES {
-            let message = format!("a snapshot chunk of {} bytes is too large", chunk.len());
-            return Err(io::Error::other(message));
-        }
-
-        self.checksum.update(chunk);
-        self.file.write_all(&(chunk.len() as u32).to_le_bytes())?;
-        self.file.write_all(chunk)
+    /// The number of chunks of both kinds so far.
+    pub(super) fn chunk_count(&self) -> u64 {
+        self.chunk_count
     }
 
-    /// Verifies the received chunks against the sender's trailer, and returns an iterator that reads them back.
+    /// Adds a chunk. Fails before the files take the disk space that the store and the Raft log need.
+    pub(super) fn append(&mut self, chunk: &[u8]) -> Result<(), SpoolError> {
+        if self.check_room(chunk).is_err() {
+            self.derived_chunks = None;
+            self.check_room(chunk).map_err(|cause| SpoolError::DiskFull {
+                cause,
+                snapshot_bytes: self.chunk_bytes + chunk.len() as u64,
+            })?;
+        }
+        self.count(chunk);
+        self.chunk_bytes += chunk.len() as u64;
+        Ok(self.chunks.append(chunk)?)
+    }
+
+    /// Adds a chunk of derived data. If it cannot be stored, all derived data is discarded.
+    pub(super) fn append_derived(&mut self, chunk: &[u8]) {
+        self.count(chunk);
+        let has_room = self.check_room(chunk).is_ok();
+        self.derived_chunks
+            .take_if(|file| !has_room || file.append(chunk).is_err());
+    }
+
+    fn check_room(&self, chunk: &[u8]) -> Result<(), DiskFull> {
+        self.disk_space.check_room_for_optional_file(chunk.len() as u64)
+    }
+
+    fn count(&mut self, chunk: &[u8]) {
+        self.chunk_count += 1;
+        self.checksum.update(chunk);
+    }
+
+    /// Verifies the received chunks against the sender's trailer, and returns iterators that read them back.
     ///
     /// # Errors
     /// Fails if the size or the checksum differs from `sender_trailer`, or on an I/O error.
-    pub(super) fn finish(self, sender_trailer: &proto::SnapshotTrailer) -> io::Result<SnapshotChunks> {
+    pub(super) fn finish(self, sender_trailer: &proto::SnapshotTrailer) -> io::Result<SnapshotData> {
         let computed_trailer = self.checksum.trailer();
         if computed_trailer != *sender_trailer {
             let comparison = if computed_trailer.digest == sender_trailer.digest {
@@ -92,12 +145,40 @@ impl SnapshotSpool {
             )));
         }
 
-        let mut file = self.file.into_inner()?;
+        let chunks = self.chunks.read_back()?;
+        let derived_chunks = self.derived_chunks.and_then(|file| file.read_back().ok());
+        Ok(SnapshotData {
+            chunks: Box::new(chunks.map(|chunk| chunk.map_err(StateMachineError::Transfer))),
+            derived_chunks: Box::new(derived_chunks.into_iter().flatten().map_while(Result::ok)),
+        })
+    }
+}
+
+/// A temporary file of chunks. Each is stored as its length (4 bytes, little-endian) followed by its bytes. The file is
+/// never fsynced, because the leader sends the snapshot again after a crash.
+struct ChunkFile(BufWriter<File>);
+
+impl ChunkFile {
+    fn create(dir: &Path) -> io::Result<Self> {
+        let file = tempfile::tempfile_in(dir)?;
+        Ok(Self(BufWriter::with_capacity(FILE_BUFFER_BYTES, file)))
+    }
+
+    fn append(&mut self, chunk: &[u8]) -> io::Result<()> {
+        if chunk.len() > MAX_CHUNK_BYTES {
+            let message = format!("a snapshot chunk of {} bytes is too large", chunk.len());
+            return Err(io::Error::other(message));
+        }
+
+        self.0.write_all(&(chunk.len() as u32).to_le_bytes())?;
+        self.0.write_all(chunk)
+    }
+
+    fn read_back(self) -> io::Result<impl Iterator<Item = io::Result<Bytes>>> {
+        let mut file = self.0.into_inner()?;
         file.rewind()?;
         let mut reader = BufReader::with_capacity(FILE_BUFFER_BYTES, file);
-        Ok(Box::new(std::iter::from_fn(move || {
-            read_chunk(&mut reader).map_err(StateMachineError::Transfer).transpose()
-        })))
+        Ok(std::iter::from_fn(move || read_chunk(&mut reader).transpose()))
     }
 }
 
@@ -127,7 +208,7 @@ mod tests {
         #[test]
         fn chunks_round_trip(chunks in vec(vec(any::<u8>(), 0..3000), 0..12)) {
             let dir = tempfile::tempdir().unwrap();
-            let mut spool = SnapshotSpool::create(dir.path()).unwrap();
+            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked()).unwrap();
             let mut sender_checksum = SnapshotChecksum::default();
             for chunk in &chunks {
                 spool.append(chunk).unwrap();
@@ -135,9 +216,31 @@ mod tests {
             }
 
             let spooled = spool.finish(&sender_checksum.trailer()).unwrap();
-            let read_back: Vec<Vec<u8>> = spooled.map(|chunk| chunk.unwrap().to_vec()).collect();
+            let read_back: Vec<Vec<u8>> = spooled.chunks.map(|chunk| chunk.unwrap().to_vec()).collect();
             prop_assert_eq!(read_back, chunks);
             prop_assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the spool file must be removed");
+        }
+    }
+
+    #[test]
+    fn derived_data_is_kept_only_while_the_disk_has_room() {
+        // Half of the reserve must stay free, which leaves room for chunks of up to 5 bytes.
+        let disk_space = DiskSpace::with_free(100, 55);
+        for (second_chunk, expected) in [("small", vec!["index", "small"]), ("too large", vec![])] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut spool = SnapshotSpool::create(dir.path(), disk_space.clone()).unwrap();
+            let mut sender_checksum = SnapshotChecksum::default();
+            for chunk in ["index", second_chunk] {
+                spool.append_derived(chunk.as_bytes());
+                sender_checksum.update(chunk.as_bytes());
+            }
+            spool.append(b"state").unwrap();
+            sender_checksum.update(b"state");
+            assert_eq!(spool.chunk_count(), 3);
+
+            let data = spool.finish(&sender_checksum.trailer()).unwrap();
+            assert_eq!(data.derived_chunks.collect::<Vec<_>>(), expected);
+            assert_eq!(data.chunks.map(Result::unwrap).collect::<Vec<_>>(), ["state"]);
         }
     }
 
@@ -152,7 +255,7 @@ mod tests {
         let moved_boundary: &[&str] = &["a", "bc"];
         let changed_byte: &[&str] = &["ab", "x"];
         for received in [missing_chunk, moved_boundary, changed_byte] {
-            let mut spool = SnapshotSpool::create(dir.path()).unwrap();
+            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked()).unwrap();
             for chunk in received {
                 spool.append(chunk.as_bytes()).unwrap();
             }

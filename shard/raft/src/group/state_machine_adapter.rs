@@ -14,12 +14,13 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use prost::Message;
 
 use super::lease::Lease;
+use super::snapshot::SnapshotData;
 use super::types::{Command, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::wire;
 use crate::LogIndex;
 use crate::log::damage::{Damage, DamageRegistry};
 use crate::metrics::{APPLIED_ENTRIES, APPLY_SECONDS, SNAPSHOTS};
-use crate::state_machine::{CommittedEntry, SnapshotChunks, StateMachine, StateMachineError};
+use crate::state_machine::{CommittedEntry, StateMachine, StateMachineError};
 
 /// Maximum number of entries that are applied in one batch.
 const MAX_BATCH_ENTRIES: usize = 512;
@@ -135,6 +136,9 @@ impl StateMachineAdapter {
             responders.push(responder);
         }
 
+        let applied_index = self.applied_meta.last_log_id.map_or(0, |id| id.index);
+        self.lease.record_applying(applied_index);
+
         let raft_state = encode_raft_state(&self.applied_meta);
         let started_at = Instant::now();
         let results = self
@@ -156,7 +160,6 @@ impl StateMachineAdapter {
 
         // Update the lease before responding, so that the read index covers every write that a client has seen
         // acknowledged.
-        let applied_index = self.applied_meta.last_log_id.map_or(0, |id| id.index);
         self.lease.record_acknowledged(applied_index);
         for (responder, result) in responders.into_iter().zip(results) {
             if let Some(responder) = responder {
@@ -176,7 +179,7 @@ fn command_len((entry, _): &EntryResponder<TypeConfig>) -> usize {
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
-    type SnapshotData = SnapshotChunks;
+    type SnapshotData = SnapshotData;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -211,9 +214,9 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, chunks: SnapshotChunks) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<()> {
         let raft_state = encode_raft_state(meta);
-        self.run_blocking(move |machine| machine.install(raft_state, chunks))
+        self.run_blocking(move |machine| machine.install_with_derived(raft_state, data.chunks, data.derived_chunks))
             .await?;
 
         SNAPSHOTS.inc();
@@ -228,10 +231,15 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
             return Ok(None);
         }
 
-        let (raft_state, chunks) = self.run_blocking(|machine| machine.snapshot()).await?;
+        let take_snapshot = |machine: &dyn StateMachine| {
+            let (raft_state, chunks) = machine.snapshot()?;
+            let derived_chunks = machine.derived_chunks();
+            Ok((raft_state, SnapshotData { chunks, derived_chunks }))
+        };
+        let (raft_state, data) = self.run_blocking(take_snapshot).await?;
         Ok(Some(Snapshot {
             meta: decode_raft_state(raft_state)?,
-            snapshot: chunks,
+            snapshot: data,
         }))
     }
 }
@@ -239,7 +247,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
 /// openraft builds a snapshot before it purges the log. The state machine is persistent, so flushing it serves that
 /// purpose, and no data has to be copied.
 impl RaftSnapshotBuilder<TypeConfig> for StateMachineAdapter {
-    type SnapshotData = SnapshotChunks;
+    type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         self.run_blocking(|machine| machine.flush()).await?;
@@ -248,7 +256,10 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachineAdapter {
         let no_data = StateMachineError::Transfer(io::Error::other("a local snapshot has no data"));
         Ok(Snapshot {
             meta: self.applied_meta.clone(),
-            snapshot: Box::new(std::iter::once(Err(no_data))),
+            snapshot: SnapshotData {
+                chunks: Box::new(std::iter::once(Err(no_data))),
+                derived_chunks: Box::new(std::iter::empty()),
+            },
         })
     }
 }

@@ -3,6 +3,7 @@
 use omma_common::ids::{GroupId, NodeId};
 /// The role of a replica in its group. A replica that is not a member yet counts as a learner.
 pub use omma_proto::v1::ReplicaRole as Role;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, LogIdOptionExt, RaftMetrics, ServerState};
 
 use super::replica::Replica;
@@ -90,6 +91,11 @@ impl RaftStatus {
 }
 
 impl Replica {
+    /// Returns whether this replica considers itself the leader.
+    pub fn is_leader(&self) -> bool {
+        self.inner.raft.metrics().borrow_watched().state.is_leader()
+    }
+
     /// Returns whether this replica is the leader, and has heard from a quorum within the last two election timeouts.
     pub fn is_active_leader(&self) -> bool {
         let metrics = self.metrics();

@@ -7,6 +7,8 @@ use openraft::SnapshotPolicy;
 
 /// Default for [`RaftTimings::election_max`]. With it, writes resume about a second after a leader fails.
 pub const DEFAULT_ELECTION_MILLIS: u64 = 700;
+/// Default for [`RaftTimings::snapshot_bytes_per_second`], in MiB.
+pub const DEFAULT_SNAPSHOT_MIB_PER_SECOND: u64 = 100;
 /// Maximum number of entries in one AppendEntries request. The log reader separately limits their total size.
 const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
 /// Overall timeout for sending and installing a snapshot. It must suffice for any size; a stalled transfer is aborted
@@ -39,6 +41,8 @@ pub struct RaftTimings {
     /// Size of a group's log, in bytes, above which the state machine is flushed and the log purged regardless of the
     /// number of entries.
     pub max_log_bytes: u64,
+    /// Maximum rate at which the node sends snapshots, for all its groups together. 0 means no limit.
+    pub snapshot_bytes_per_second: u64,
 }
 
 impl Default for RaftTimings {
@@ -57,6 +61,7 @@ impl RaftTimings {
             entries_per_flush: 5_000,
             retained_entries: 4_000,
             max_log_bytes: 256 << 20,
+            snapshot_bytes_per_second: DEFAULT_SNAPSHOT_MIB_PER_SECOND << 20,
         }
     }
 

@@ -55,6 +55,6 @@ pub(super) type Entry = alias::EntryOf<TypeConfig>;
 pub(super) type Membership = openraft::Membership<NodeId, BasicNode>;
 pub(super) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub(super) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
-pub(super) type Snapshot = alias::SnapshotOf<TypeConfig, crate::state_machine::SnapshotChunks>;
+pub(super) type Snapshot = alias::SnapshotOf<TypeConfig, super::snapshot::SnapshotData>;
 pub(super) type RpcError = openraft::errors::RPCError<TypeConfig>;
 pub(super) type Raft = openraft::Raft<TypeConfig, super::state_machine_adapter::StateMachineAdapter>;

@@ -312,6 +312,7 @@ pub(super) fn encode_snapshot_header(
         vote: Some(encode_vote(*leader_vote)),
         applied: Some(encode_applied_state(meta)),
         to: recipient,
+        ..Default::default()
     }
 }
 

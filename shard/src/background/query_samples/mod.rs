@@ -245,7 +245,14 @@ async fn load(
     };
 
     let value_count = values.len();
-    let sample = blocking(move || QuerySample::new(dimension, &values)).await?;
+    let mut sample = blocking(move || QuerySample::new(dimension, &values)).await?;
+    if let SampleSource::Prompts {
+        space_id,
+        text_encoder_id,
+    } = source
+    {
+        sample = sample.with_origin(prompts::origin(space_id, text_encoder_id).as_bytes());
+    }
     tracing::info!(%source, queries = value_count / dimension, "loaded a query sample");
     Ok(sample)
 }

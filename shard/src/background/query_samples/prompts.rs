@@ -3,8 +3,8 @@
 //! The prompts are typical search queries. Their embeddings are the default *query sample*: the queries for which a
 //! vector index optimizes its clustering, and with which it measures its recall.
 //!
-//! Inference is not bit-identical across devices and runtime versions, and an index rebuilds all its segments if one
-//! bit of its sample changes. The embeddings are therefore computed once, and used only after they have been stored.
+//! Inference is not bit-identical across devices and runtime versions. Indexes therefore identify this sample by its
+//! [`origin`], so that a node can use the segments of another.
 //!
 //! A file holds a 32-byte checksum, followed by the embeddings as little-endian `f32`. The checksum also covers the
 //! text encoder's ID and the prompts, so an outdated file is replaced just like a corrupt or incomplete one.
@@ -100,6 +100,11 @@ async fn embed_prompts(model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
         tokio::time::sleep(started.elapsed()).await;
     }
     Ok(embeddings.concat())
+}
+
+/// Identifies the embeddings of the prompts, apart from their rounding errors.
+pub(super) fn origin(space_id: &str, text_encoder_id: &str) -> String {
+    format!("{space_id}\n{}", cache_key(text_encoder_id, PROMPTS))
 }
 
 /// Hashes the inputs that determine the embeddings within one vector space.

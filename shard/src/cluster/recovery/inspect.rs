@@ -34,9 +34,9 @@ pub(crate) async fn inspect_node(
 
     // Read the metadata last, so that it is up to date if this node was reported as the metadata leader.
     let metadata = Metadata {
-        recent_requests: Vec::new(),
-        saved_responses: Vec::new(),
-        subscriptions: Vec::new(),
+        recent_requests: Default::default(),
+        saved_responses: Default::default(),
+        subscriptions: Default::default(),
         ..(*cluster.metadata.current()).clone()
     };
     Ok(InspectNodeResponse {

@@ -10,6 +10,7 @@
 //! which plans from the state that it finds, and whose later generation invalidates any delayed steps of the first.
 
 mod inspect;
+mod read_replicas;
 mod schemas;
 mod slots;
 mod steps;
@@ -59,7 +60,11 @@ pub(crate) async fn run(
     let previous_cluster_id = survey.latest_cluster_id(&request.cluster_id);
     let request = request.request.unwrap_or_default();
     let mut response = describe(&survey);
-    if request.lost_node_ids.is_empty() || response.state() == RecoveryState::NotNeeded {
+    if response.state() == RecoveryState::NotNeeded {
+        return Ok(response);
+    }
+    if request.lost_node_ids.is_empty() {
+        response.warnings = read_replicas::warnings(cluster, &survey.metadata.read_replicas, &response.groups).await;
         return Ok(response);
     }
     check_lost_nodes(&request, &response)?;

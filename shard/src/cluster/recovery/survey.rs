@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use omma_cluster::generation::{append_generation, descends_from, generation_of};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_metadata::read_replicas;
 use omma_metadata::recovery::INDEX_GAP;
 use omma_proto::v1::{GroupRecovery, NodeState, RecoveryAction, RecoveryState};
 use omma_proto_internal::v1::{
@@ -49,15 +50,21 @@ fn cluster_id_of(report: &InspectNodeResponse) -> &str {
     report.metadata.as_ref().map_or("", |metadata| &metadata.cluster_id)
 }
 
+fn is_read_replica(report: &InspectNodeResponse) -> bool {
+    let node_id = report.node.as_ref().map_or(0, |node| node.node_id);
+    let metadata = report.metadata.as_ref();
+    metadata.is_some_and(|metadata| read_replicas::is_listed(metadata, node_id))
+}
+
 fn entered_generation(report: &InspectNodeResponse) -> u64 {
     report.fence.as_ref().map_or(0, |fence| fence.generation)
 }
 
 impl Survey {
-    /// Evaluates the reports of all reachable nodes. Ignores the nodes of other clusters, nodes that have not joined
-    /// yet, and nodes that an earlier recovery has fenced off, even if they were recovered separately.
+    /// Evaluates the reports of all reachable nodes. Ignores read replicas, the nodes of other clusters, nodes that
+    /// have not joined yet, and nodes that an earlier recovery has fenced off, even if they were recovered separately.
     pub(super) fn new(cluster_id: &str, mut reports: Vec<InspectNodeResponse>) -> Self {
-        reports.retain(|report| are_on_same_branch(cluster_id_of(report), cluster_id));
+        reports.retain(|report| are_on_same_branch(cluster_id_of(report), cluster_id) && !is_read_replica(report));
         // A fence records a recovery's generation and survivors. Prefer nodes whose cluster ID is up to date: a node
         // that was declared lost may have a higher generation, from a separate recovery that did not finish.
         let latest_fence = reports
@@ -157,7 +164,7 @@ impl Survey {
         })
     }
 
-    /// Returns the members of the cluster, or of any of its groups, that do not survive.
+    /// Returns the members of the cluster, or of any of its groups, that do not survive. Omits read replicas.
     pub(super) fn lost_nodes(&self) -> Vec<Node> {
         let mut nodes: BTreeMap<NodeId, Node> = BTreeMap::new();
         for (_, replica) in self.group_ids().filter_map(|group| self.best_replica(group)) {
@@ -171,7 +178,7 @@ impl Survey {
             }
         }
         nodes.extend(self.metadata.nodes.iter().map(|node| (node.node_id, node.clone())));
-        nodes.retain(|node_id, _| !self.survivors.contains_key(node_id));
+        nodes.retain(|id, _| !self.survivors.contains_key(id) && !read_replicas::is_listed(&self.metadata, *id));
         nodes.into_values().collect()
     }
 

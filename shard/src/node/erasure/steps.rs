@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_engine::images::{CompactionPermit, PreparedErasure};
-use omma_proto_internal::v1::{GetReadIndexRequest, SlotMove};
+use omma_proto_internal::v1::SlotMove;
 use omma_raft::LogIndex;
 use omma_raft::group::error::group_name;
 use omma_raft::group::{Barrier, GroupError, Replica};
@@ -17,7 +17,7 @@ use omma_server::threads::{blocking, detached};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, peers};
+use crate::cluster::Cluster;
 use crate::node::rejoin;
 
 /// How long a step waits for the rest of the cluster, or for a backup.
@@ -50,6 +50,7 @@ impl Erasure<'_> {
         self.catch_up(METADATA_GROUP).await?;
         let metadata = self.cluster.metadata.current();
         self.wait_for_slot_moves(&metadata.slot_moves).await?;
+        self.wait_for_new_replicas().await?;
         for group in storage.inventory.groups() {
             self.catch_up(group).await?;
         }
@@ -128,17 +129,9 @@ impl Erasure<'_> {
     /// Returns the applied index, or `None` if the replica is not running, has no leader, or is far behind.
     async fn try_catch_up(&self, group: GroupId) -> Option<LogIndex> {
         let replica = self.replica(group).ok()?;
-        let leader_id = replica.status().leader?;
-        let barrier = if leader_id == self.cluster.node_id {
-            Barrier::Linearizable
-        } else {
-            let address = self.cluster.addresses.get(leader_id)?;
-            let request = GetReadIndexRequest { group_id: group };
-            let response = peers::get_read_index(&self.cluster.dialer, &address, request).await;
-            Barrier::AtLeast(LogIndex(response.ok()?.log_index))
-        };
         let deadline = Deadline::after(CATCH_UP_TIMEOUT);
-        replica.read_barrier(barrier, deadline).await.ok()
+        let read_index = replica.read_index(deadline).await.ok()?;
+        replica.read_barrier(Barrier::AtLeast(read_index), deadline).await.ok()
     }
 
     /// Waits until `moves` have ended. Until then, two groups hold their images, and a deletion reaches only one.
@@ -150,6 +143,21 @@ impl Erasure<'_> {
         };
         self.wait_for("waiting for slots to move; see `omma cluster moves`", attempt)
             .await
+    }
+
+    /// Waits until the node has created the replicas that it should hold. A founding member of a group could otherwise
+    /// receive deleted data later, from a leader that has not purged its log yet. Other members start from a snapshot.
+    async fn wait_for_new_replicas(&self) -> Result<(), Failure> {
+        let attempt = || async move {
+            let metadata = self.cluster.metadata.current();
+            let stored_groups = self.cluster.replicas.storage.inventory.groups();
+            let mut missing_groups = metadata
+                .groups
+                .iter()
+                .filter(|group| !stored_groups.contains(&group.group_id));
+            Ok((!missing_groups.any(|group| self.cluster.should_hold(group))).then_some(()))
+        };
+        self.wait_for("waiting for new replicas to start", attempt).await
     }
 
     /// Rebuilds the indexes and checkpoints of all replicas. Returns the replicas whose tables must be rewritten.

@@ -12,17 +12,20 @@ use std::collections::{BTreeMap, HashMap};
 
 use futures::future::try_join_all;
 use omma_cluster::duplicates::{FileQuality, state};
-use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
+use omma_cluster::schema::built_in::{COLORS, DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_cluster::schema::values;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FieldId, namespace_prefix};
 use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
+use omma_metadata::feature_level::is_upgraded;
 use omma_proto::v1::Relation;
 use omma_proto_internal::v1::{DuplicateChange, GroupImage as StoredImage};
 use omma_server::threads::blocking;
 use prost::Message;
 
 use super::components::BatchPlan;
+use super::dedup_image::text_hash;
+use super::files::{PartInfo, group_files};
 use super::grouping::{Graph, HashPair, MatchedImage, sorted_pair};
 use super::memberships::membership_changes;
 use super::{DedupImage, DuplicateFinder};
@@ -36,13 +39,13 @@ const MAX_CANDIDATES_PER_TASK: usize = 16;
 /// The maximum number of matches that are loaded for one image. It is well above the number that a job stores.
 const MAX_LOADED_MATCHES: usize = 4 * MAX_DUPLICATES_PER_IMAGE;
 /// The fields that grouping reads.
-pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE_ATTRIBUTES, DUPLICATES, DUPLICATE_MATCHES];
+pub(super) const GROUPING_FIELDS: [FieldId; 4] = [FILE_ATTRIBUTES, COLORS, DUPLICATES, DUPLICATE_MATCHES];
 /// The estimated memory of one relation, in a hash table that has just doubled its capacity.
 const RELATION_BYTES: usize = 300;
 
 /// The remaining work of a batch. It has four phases: read the `unread_ids` into `images`, build the match graph from
 /// the `images`, run the `verification`, and store the resulting `pending_changes`. The two middle phases run once for
-/// each namespace, so no group can span two.
+/// each namespace, so no group can span two. Videos and documents skip them, because [`group_files`] needs no thumbnails.
 #[derive(Default)]
 pub(super) struct RegroupBatch {
     unread_ids: Vec<String>,
@@ -98,7 +101,14 @@ impl RegroupBatch {
         } else if self.verification.is_none()
             && let Some((_, images)) = self.images.pop_first()
         {
-            self.verification = Some(blocking(move || Verification::new(images)).await);
+            let (mut parts, images): (Vec<_>, Vec<_>) = images.into_iter().partition(|image| image.part.is_some());
+            // A replica of the first release would keep the state of a file that is edited, and so diverge.
+            if !is_upgraded(&finder.node.cluster.metadata.current()) {
+                parts.clear();
+            }
+            let (changes, verification) = blocking(move || (group_files(parts), Verification::new(images))).await;
+            self.pending_changes.extend(changes);
+            self.verification = Some(verification);
         } else if let Some(verification) = self.verification.take_if(|verification| verification.tasks.is_empty()) {
             // The round is complete. Either another round follows, or the groups are final.
             let (verification, changes) = blocking(move || verification.next_round()).await;
@@ -261,7 +271,9 @@ pub(super) async fn load_matched_images(
     let to_matched_image = move |image: StoredImage| {
         let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
         let StoredImage { id, etag, values, .. } = image;
-        let quality = FileQuality::new(&id, &values::decode_attributes(&values, FILE_ATTRIBUTES).attributes);
+        let file_attributes = values::decode_attributes(&values, FILE_ATTRIBUTES).attributes;
+        let colors = values::decode_scalar(&values, COLORS);
+        let quality = FileQuality::new(&id, &file_attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
         // Bound the memory per image. Only data that was restored from a forged backup can exceed these limits.
@@ -270,6 +282,8 @@ pub(super) async fn load_matched_images(
         state.separations.truncate(MAX_SEPARATIONS);
         MatchedImage {
             namespace: is_namespaced.then(|| namespace_prefix(&id).to_owned()),
+            part: PartInfo::new(&id, content_hash, &file_attributes, colors.as_ref()),
+            text_hash: text_hash(&file_attributes),
             id,
             etag,
             content_hash,

@@ -7,9 +7,11 @@
 use std::collections::BTreeMap;
 
 use omma_cluster::duplicates::namespaces::content_key;
+use omma_common::ids::file_of;
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use prost::Message;
 
+use super::files::CandidateFiles;
 use super::grouping::MatchedImage;
 
 /// The estimated memory of one [`Vertex`], or of one [`ImageSummary`] without its ID.
@@ -35,6 +37,8 @@ pub(super) struct Components {
     /// One image ID from each large set of identical images. An image stores only about [`MAX_DUPLICATES_PER_IMAGE`]
     /// matches, so some members of such a set may be missing from the graph, and need an additional search.
     pub(super) heavily_copied_ids: Vec<String>,
+    /// The videos and documents that the images are parts of. The parts of a file are always in one component.
+    pub(super) files: CandidateFiles,
 }
 
 /// A vertex of the match graph, which stands for all images of a namespace with the same content hash.
@@ -50,6 +54,8 @@ struct ImageSummary {
     bytes: usize,
     /// Whether an earlier job has put the image into a duplicate group.
     is_in_group: bool,
+    /// Whether the image is a frame or page of a file.
+    is_part: bool,
 }
 
 /// The images of one batch, which consists of whole components.
@@ -63,17 +69,18 @@ pub(super) struct BatchPlan {
 impl Components {
     /// Returns the estimated memory of this structure, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        (self.vertices.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes
+        (self.vertices.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes + self.files.bytes()
     }
 
     pub(super) fn add(&mut self, image: &MatchedImage) {
         let vertex = self.vertex_index(image, &image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
-            let other_vertex = self.vertex_index(image, &edge.content_hash);
-            let root = self.find_root(vertex);
-            let other_root = self.find_root(other_vertex);
-            self.vertices[root.max(other_root)].parent = root.min(other_root);
+            self.connect(vertex, image, &edge.content_hash);
             self.add_reference(&edge.id);
+        }
+        if let Some(part) = &image.part {
+            self.connect(vertex, image, blake3::hash(file_of(&image.id).as_bytes()).as_bytes());
+            self.connect(vertex, image, &part.file_hash);
         }
 
         self.vertices[vertex].image_count += 1;
@@ -89,10 +96,23 @@ impl Components {
             vertex,
             bytes,
             is_in_group: image.state.membership.is_some(),
+            is_part: image.part.is_some(),
         };
-        if self.images.insert(image.id.as_str().into(), Some(summary)).is_none() {
+        let previous = self.images.insert(image.id.as_str().into(), Some(summary));
+        if previous.is_none() {
             self.id_bytes += image.id.len();
         }
+        if previous.flatten().is_none() {
+            self.files.add(image);
+        }
+    }
+
+    /// Merges the component of `vertex` with that of `content_hash` in the namespace of `image`.
+    fn connect(&mut self, vertex: usize, image: &MatchedImage, content_hash: &[u8]) {
+        let other_vertex = self.vertex_index(image, content_hash);
+        let root = self.find_root(vertex);
+        let other_root = self.find_root(other_vertex);
+        self.vertices[root.max(other_root)].parent = root.min(other_root);
     }
 
     /// Notes that the image `id` belongs in the graph. [`Self::missing_ids`] lists it until the caller has read it and
@@ -114,12 +134,14 @@ impl Components {
     }
 
     /// Packs the components into batches of at most `max_bytes`, largest batch first. A larger component gets its own
-    /// batch. Images that have no match and no previous group are omitted.
+    /// batch. Omits the images that have no match and no previous group, and the parts of files that were not selected.
     pub(super) fn into_batches(mut self, max_bytes: usize) -> Vec<BatchPlan> {
         self.vertex_indexes.clear();
+        let files = std::mem::take(&mut self.files);
         let added_images = std::mem::take(&mut self.images)
             .into_iter()
-            .filter_map(|(id, image)| Some((id, image?)));
+            .filter_map(|(id, image)| Some((id, image?)))
+            .filter(|(id, image)| !image.is_part || files.has_part(id));
         let mut images: Vec<_> = added_images
             .map(|(id, image)| (self.find_root(image.vertex), id, image))
             .collect();

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use omma_cluster::duplicates::FileAttributesView;
 use omma_cluster::duplicates::relation::{is_copy, reversed};
 use omma_cluster::duplicates::state::HAS_MATCHES_ATTRIBUTE;
+use omma_cluster::file_parts::file_key;
 use omma_cluster::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_cluster::schema::values::{self, Values};
-use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
-use omma_common::ids::{FieldId, namespace_prefix};
+use omma_common::file_attributes::{Attributes, PAGE_TEXT, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
+use omma_common::frames::PAGE;
+use omma_common::ids::{FieldId, file_of, namespace_prefix};
 use omma_common::vector::to_bytes;
 use omma_proto::v1::{DuplicateKind, Relation};
 use omma_proto_internal::v1::GroupImage;
@@ -43,6 +45,8 @@ pub(crate) struct DedupImage {
     pub(super) has_unseen_frames: bool,
     /// Whether the image is one of the further frames of an animation.
     pub(super) is_frame: bool,
+    /// Whether the image is numbered as a page or frame. The ID of a first page does not show that.
+    has_page_number: bool,
     /// The file metadata that distinguishes separate shots.
     shot_metadata: Attributes,
 }
@@ -71,6 +75,7 @@ impl DedupImage {
 
         let mut shot_metadata = values::decode_attributes(values, FILE_ATTRIBUTES).attributes;
         let has_unseen_frames = is_animation(&shot_metadata);
+        let has_page_number = shot_metadata.contains_key(PAGE);
         shot_metadata
             .retain(|name, _| [TAKEN_ATTRIBUTE, TAKEN_SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
         let has_matches = values::decode_attributes(values, DUPLICATE_MATCHES)
@@ -86,6 +91,7 @@ impl DedupImage {
             has_matches,
             has_unseen_frames,
             is_frame: false,
+            has_page_number,
             shot_metadata,
         }
     }
@@ -105,6 +111,12 @@ impl DedupImage {
             thumbnail,
             ..Self::default()
         }
+    }
+
+    /// Returns the ID of the stored video or document that this image is a frame or page of.
+    pub(super) fn file_id(&self) -> Option<&str> {
+        let file = file_of(&self.id);
+        (!file.is_empty() && (self.has_page_number || file != self.id)).then_some(file)
     }
 
     /// Whether a search for this image may miss duplicates, because a part of the image is not available.
@@ -149,6 +161,12 @@ impl DedupImage {
 /// Whether these file attributes describe an animation.
 pub(crate) fn is_animation(file_attributes: &Attributes) -> bool {
     FileAttributesView(file_attributes).has_detected_property("animation")
+}
+
+/// Returns a hash of a page's text layer, without white space. Thumbnails are too small to show that words differ.
+pub(super) fn text_hash(file_attributes: &Attributes) -> Option<u64> {
+    let text = FileAttributesView(file_attributes).string(PAGE_TEXT)?;
+    Some(file_key(&text.split_whitespace().collect::<String>()))
 }
 
 /// Returns whether the capture times and camera settings show that two files are separate shots.

@@ -22,7 +22,7 @@ use omma_common::cpu::core_count;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, begins_with, exists, not};
-use omma_common::ids::{FieldId, are_frames_of_one_video, namespace_prefix, video_of};
+use omma_common::ids::{FieldId, file_of, namespace_prefix};
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use omma_common::vector::to_bytes;
 use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonResult};
@@ -194,11 +194,18 @@ impl<'a> DuplicateFinder<'a> {
         image.namespace.as_deref().filter(|_| self.collection.header.namespaced)
     }
 
-    /// Returns the filter that keeps other namespaces from crowding out the candidates for `image`. No filter selects
-    /// the IDs without a namespace, so the hits must still be checked.
-    fn namespace_filter(&self, image: &DedupImage) -> Option<Filter> {
-        let prefix = self.namespace_of(image).filter(|prefix| !prefix.is_empty())?;
-        Some(begins_with(ID_ATTRIBUTE, prefix))
+    /// Returns the filter that keeps other namespaces, and the other parts of its own file, from crowding out the
+    /// candidates for `image`. It cannot select the IDs without a namespace, so the hits must still be checked.
+    fn candidate_filter(&self, image: &DedupImage) -> Option<Filter> {
+        let prefix = self.namespace_of(image).filter(|prefix| !prefix.is_empty());
+        let in_namespace = prefix.map(|prefix| begins_with(ID_ATTRIBUTE, prefix));
+        let in_other_file = image
+            .file_id()
+            .map(|file| not(begins_with(ID_ATTRIBUTE, format!("{file}#"))));
+        in_namespace
+            .into_iter()
+            .chain(in_other_file)
+            .reduce(|a, b| all_of([a, b]))
     }
 
     /// Returns the duplicates and similar shots of each query image, closest first. The `id` of each result is empty.
@@ -232,13 +239,13 @@ impl<'a> DuplicateFinder<'a> {
         let mut distinct_queries = Vec::new();
         let mut query_positions = Vec::new();
         for query in queries {
-            // The matches of a frame also depend on its video.
-            let video = video_of(&query.id).map(str::to_owned);
+            // The matches of a frame or page also depend on its file.
+            let file = query.file_id().map(str::to_owned);
             let key = (
                 query.content_hash,
                 query.embedding.is_empty(),
                 query.thumbnail.clone(),
-                video,
+                file,
                 self.namespace_of(&query).map(str::to_owned),
             );
             let position = *position_by_content.entry(key).or_insert(distinct_queries.len());
@@ -277,7 +284,7 @@ impl<'a> DuplicateFinder<'a> {
         };
 
         let is_unmatched = not(exists(HAS_MATCHES_ATTRIBUTE));
-        let filter = all_of(self.namespace_filter(&query).into_iter().chain([is_unmatched]));
+        let filter = all_of(self.candidate_filter(&query).into_iter().chain([is_unmatched]));
         let hits = self
             .collection
             .search(self.field, &[query.embedding], SEARCH_LIMIT, Some(&filter))
@@ -313,7 +320,7 @@ impl<'a> DuplicateFinder<'a> {
         let embeddings: Vec<_> = queries
             .iter()
             .filter(|query| !query.embedding.is_empty())
-            .map(|query| (query.embedding.clone(), self.namespace_filter(query)))
+            .map(|query| (query.embedding.clone(), self.candidate_filter(query)))
             .collect();
         let results = self
             .collection
@@ -389,7 +396,7 @@ impl<'a> DuplicateFinder<'a> {
                     self.field,
                     embedding,
                     DEEP_SEARCH_LIMIT,
-                    self.namespace_filter(query).as_ref(),
+                    self.candidate_filter(query).as_ref(),
                 )
                 .await?
                 .concat();
@@ -418,9 +425,9 @@ impl<'a> DuplicateFinder<'a> {
     ) -> Result<bool, ApiError> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
         // If the query image has no thumbnail to compare, only its exact copies can be recognized.
-        hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
-        // The frames of one video show different moments, however similar they look.
-        hits.retain(|hit| !are_frames_of_one_video(&hit.id, &query.id));
+        hits.retain(|hit| !query.thumbnail.is_empty() || may_be_identical(hit));
+        // The frames or pages of one file are not duplicates of each other, however similar they look.
+        hits.retain(|hit| file_of(&hit.id) != file_of(&query.id));
         if let Some(namespace) = self.namespace_of(query) {
             hits.retain(|hit| namespace_prefix(&hit.id) == namespace);
         }

@@ -9,18 +9,19 @@
 //! matches B and B matches C, then C is only a candidate for the group of A, so groups never form transitive chains.
 //!
 //! A second pass groups the remaining images with their similar shots, such as the photos of a burst. A group has at
-//! most one frame of each video.
+//! most one image of each file or camera.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use omma_cluster::duplicates::FileQuality;
 use omma_cluster::duplicates::relation::{can_share_group, identical, is_copy, is_unedited_copy, reversed};
-use omma_common::ids::{are_frames_of_one_video, parse_frame_id, video_of};
+use omma_common::ids::{file_of, parse_frame_id};
 use omma_common::limits::MAX_DUPLICATE_GROUP_SIZE;
 use omma_proto::v1::{DuplicateKind, Relation};
 use omma_proto_internal::v1::{DuplicateState, Matches};
 
 use super::dedup_image::{ContentHash, directed_relation};
+use super::files::PartInfo;
 use super::quality_signals::QualitySignals;
 
 /// The maximum number of distinct content hashes that are considered for one representative.
@@ -35,6 +36,10 @@ pub(super) struct MatchedImage {
     pub(super) etag: String,
     pub(super) content_hash: ContentHash,
     pub(super) quality: FileQuality,
+    /// Set for a frame of a video file, or a page of a document.
+    pub(super) part: Option<PartInfo>,
+    /// See [`super::dedup_image::text_hash`].
+    pub(super) text_hash: Option<u64>,
     pub(super) matches: Matches,
     /// The image's current group, and the user's decisions about the image.
     pub(super) state: DuplicateState,
@@ -198,7 +203,7 @@ impl Graph {
         let is_available = |index: &usize| {
             groups.representatives[*index].is_none()
                 && (*index > representative || (*index < representative && is_second_pass))
-                && !are_frames_of_one_video(&self.images[*index].id, &self.images[representative].id)
+                && file_of(&self.images[*index].id) != file_of(&self.images[representative].id)
         };
 
         let mut visited_hashes = HashSet::from([representative_hash]);
@@ -254,7 +259,7 @@ impl Graph {
         }
     }
 
-    /// Returns a sort key that pairs the corresponding frames of two copies of a video: identical frames come first,
+    /// Returns a sort key that pairs the corresponding frames of two streams: identical frames come first,
     /// and then those that are closest in time. It is `None` unless both images are frames.
     fn frame_distance(&self, a: usize, b: usize) -> Option<(bool, u64)> {
         let (_, second_of_a) = parse_frame_id(&self.images[a].id)?;
@@ -265,22 +270,25 @@ impl Graph {
     }
 
     /// Returns the `candidates` that can join `members`, preferring earlier ones. Two images cannot share a group if
-    /// they are frames of one video, or if a user has marked them as "not duplicates", which gives them a common entry
-    /// in `separations`.
+    /// they are parts of one file, if their text layers differ, or if a user has marked them as "not duplicates",
+    /// which gives them a common entry in `separations`.
     fn select_new_members(&self, members: &[usize], candidates: Vec<usize>) -> Vec<usize> {
         let member_images = members.iter().map(|index| &self.images[*index]);
-        let mut videos: HashSet<_> = member_images.clone().filter_map(|image| video_of(&image.id)).collect();
+        let mut files: HashSet<_> = member_images.clone().map(|image| file_of(&image.id)).collect();
+        let mut text_hash = member_images.clone().find_map(|image| image.text_hash);
         let mut separations: HashSet<_> = member_images.flat_map(|image| &image.state.separations).collect();
 
         let mut new_members = Vec::new();
         for index in candidates {
             let image = &self.images[index];
-            let video = video_of(&image.id);
-            let is_separated = image.state.separations.iter().any(|entry| separations.contains(entry))
-                || video.is_some_and(|video| videos.contains(video));
-            if !is_separated && members.len() + new_members.len() < MAX_DUPLICATE_GROUP_SIZE {
+            let file = file_of(&image.id);
+            let is_separated =
+                image.state.separations.iter().any(|entry| separations.contains(entry)) || files.contains(file);
+            let has_other_text = text_hash.zip(image.text_hash).is_some_and(|(a, b)| a != b);
+            if !is_separated && !has_other_text && members.len() + new_members.len() < MAX_DUPLICATE_GROUP_SIZE {
                 separations.extend(&image.state.separations);
-                videos.extend(video);
+                text_hash = text_hash.or(image.text_hash);
+                files.insert(file);
                 new_members.push(index);
             }
         }

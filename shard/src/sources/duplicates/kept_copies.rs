@@ -76,33 +76,24 @@ impl MatchingDuplicates {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP_ATTRIBUTE)]));
         let mut members = evaluator.select(&filter, expiry);
         if let Some(excluded_keywords) = &request.excluded_keywords {
-            members.remove_all(&evaluator.index.select_any_term(excluded_keywords));
+            members.remove_all(&evaluator.index.select_any_term(excluded_keywords, Some(&members)));
         }
         if let Some(required_keywords) = &request.required_keywords {
-            members = members.intersection(&evaluator.index.select_all_terms(required_keywords));
+            members = evaluator.index.select_all_terms(required_keywords, Some(&members));
         }
-        let hidden = members.intersection(&evaluator.index.select(&exists(KEPT_COPY_ATTRIBUTE)));
+        let hidden = evaluator.select_within(&exists(KEPT_COPY_ATTRIBUTE), Some(&members));
 
         let mut kept = members;
         kept.remove_all(&hidden);
-        if let Some(images_with_missing_file) = evaluator.index.select_non_empty(&equals(MISSING_FLAG, boolean(true))) {
-            kept.remove_all(&images_with_missing_file);
-        }
+        kept.remove_all(&evaluator.select_within(&equals(MISSING_FLAG, boolean(true)), Some(&kept)));
         Self { hidden, kept }
     }
 
     /// Returns the content keys that the hidden members refer to, and the content keys of the kept members.
     fn content_keys(&self, index: &AttributeIndex) -> ContentKeys {
-        let distinct_values = |attribute, selection: &Selection| {
-            if selection.is_empty() {
-                Vec::new()
-            } else {
-                index.distinct_integers(attribute, selection)
-            }
-        };
         ContentKeys {
-            referenced: distinct_values(KEPT_COPY_ATTRIBUTE, &self.hidden),
-            kept: distinct_values(CONTENT_KEY_ATTRIBUTE, &self.kept),
+            referenced: index.distinct_integers(KEPT_COPY_ATTRIBUTE, &self.hidden),
+            kept: index.distinct_integers(CONTENT_KEY_ATTRIBUTE, &self.kept),
         }
     }
 
@@ -113,8 +104,11 @@ impl MatchingDuplicates {
             .keyword_scores(query, Some(&self.hidden))
             .select(MIN_KEYWORD_SCORE..);
 
+        let mut candidates = self.kept.clone();
+        candidates.insert_all(&hidden);
+
         let mut selections = Vec::new();
-        for (term, images_with_term) in query.terms.iter().zip(index.select_each_term(query)) {
+        for (term, images_with_term) in query.terms.iter().zip(index.select_each_term(query, Some(&candidates))) {
             // An optional term only rewards word order, which is no reason to show a hidden image.
             if term.is_optional {
                 selections.push(ContentKeys::default());

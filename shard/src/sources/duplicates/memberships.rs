@@ -174,6 +174,7 @@ fn build_memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Op
             kinds: Vec::new(),
             content_key: content_key(image),
             unedited_copies,
+            file_group_id: String::new(),
         })
     };
 

@@ -6,6 +6,7 @@
 //!    The confirmed candidates, called *matches*, are stored in the image's field `omma.matches`.
 //! 2. [`regroup`] partitions the graph of all matches into connected components, and processes them in batches.
 //!    [`grouping`] clusters each batch, and each image's group is stored in its field `omma.duplicates`.
+//!    [`files`] does the same for videos and documents, each as a whole.
 //!
 //! A user can then hide redundant members of a group from search results. Reads use [`kept_copies`] to check that a
 //! hidden image still has a visible copy that can be shown in its place.
@@ -15,6 +16,7 @@ pub(crate) mod changes;
 mod components;
 mod dedup_image;
 mod file_search;
+mod files;
 mod finder;
 mod grouping;
 pub(crate) mod kept_copies;

@@ -11,9 +11,11 @@ use std::mem::take;
 
 use bytes::Bytes;
 use omma_cluster::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
+use omma_cluster::file_parts::parts_of;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, exists};
-use omma_proto_internal::v1::{Group, ListGroupRequest};
+use omma_common::ids::file_of;
+use omma_proto_internal::v1::{Group, GroupImage, ListGroupRequest};
 use omma_server::threads::blocking;
 
 use super::DuplicateFinder;
@@ -43,6 +45,9 @@ enum Stage {
     /// Reads the images that the listing did not return, but that the matches of other images refer to. Holds their
     /// IDs, which are consumed from the end, one page at a time.
     Reading(Vec<String>),
+    /// Reads all frames or pages of the files that may have a copy, including those without a match. Holds the IDs of
+    /// the remaining files.
+    ReadingFiles(Vec<String>),
     /// Forms the groups. Holds the remaining batches and the current one. The largest batch runs last, so that the
     /// others complete even if it does not fit into memory.
     Grouping(Vec<BatchPlan>, Box<RegroupBatch>),
@@ -97,14 +102,7 @@ impl Regrouping {
                     after: after.clone(),
                     ..Default::default()
                 };
-                let page = finder.collection.list(group, request).await?;
-
-                let next_cursor = if page.has_more {
-                    page.images.last().map(|image| image.sort_key.clone())
-                } else {
-                    None
-                };
-                let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
+                let (images, next_cursor) = list_page(finder, group, request).await?;
                 add_images(components, load_matched_images(finder, images).await?).await;
                 if next_cursor.is_none() {
                     groups.pop();
@@ -125,7 +123,12 @@ impl Regrouping {
                     blocking(move || (Stage::Reading(owned_components.missing_ids()), owned_components)).await;
             }
             Stage::Reading(ids) if !ids.is_empty() => add_images(components, read_last_page(finder, ids).await?).await,
-            Stage::Reading(_) => {
+            Stage::Reading(_) => *stage = Stage::ReadingFiles(components.files.select()),
+            Stage::ReadingFiles(files) if let Some(file) = files.last() => {
+                add_parts(components, finder, file).await?;
+                files.pop();
+            }
+            Stage::ReadingFiles(_) => {
                 let owned_components = take(components);
                 *stage = Stage::Grouping(
                     blocking(move || owned_components.into_batches(MAX_BATCH_BYTES)).await,
@@ -141,6 +144,41 @@ impl Regrouping {
         }
         Ok(())
     }
+}
+
+/// Returns one page of a shard group's images, and the cursor of the next page if there is one.
+async fn list_page(
+    finder: &DuplicateFinder<'_>,
+    group: &Group,
+    request: ListGroupRequest,
+) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
+    let page = finder.collection.list(group, request).await?;
+    let last_entry = page.images.last().filter(|_| page.has_more);
+    let next_cursor = last_entry.map(|entry| entry.sort_key.clone());
+    let images = page.images.into_iter().filter_map(|entry| entry.image);
+    Ok((images.collect(), next_cursor))
+}
+
+/// Adds all frames or pages of `file` to `components`.
+async fn add_parts(components: &mut Components, finder: &DuplicateFinder<'_>, file: &str) -> Result<(), ApiError> {
+    for group in finder.collection.groups() {
+        let mut cursor = Some(Bytes::new());
+        while let Some(after) = cursor {
+            let request = ListGroupRequest {
+                filter: Some(parts_of(file)),
+                id_prefix: file.to_owned(),
+                count: LIST_PAGE_SIZE,
+                field_ids: GROUPING_FIELDS.into(),
+                after,
+                ..Default::default()
+            };
+            let (mut images, next_cursor) = list_page(finder, group, request).await?;
+            images.retain(|image| file_of(&image.id) == file);
+            add_images(components, load_matched_images(finder, images).await?).await;
+            cursor = next_cursor;
+        }
+    }
+    Ok(())
 }
 
 /// Adds `images` to `components` on a blocking thread.

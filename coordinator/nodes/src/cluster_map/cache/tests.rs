@@ -1,42 +1,9 @@
 // *Slots* are hash slots: the partitions of the image IDs that are assigned to shard groups.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use omma_server::rpc::PeerDialer;
 
 use super::*;
 use omma_proto_internal::v1 as node;
-
-#[tokio::test]
-async fn concurrent_callers_share_a_run() {
-    let flight = Arc::new(SingleFlight::default());
-    let runs = Arc::new(AtomicU64::new(0));
-    let tasks: Vec<_> = (0..10)
-        .map(|_| {
-            let flight = Arc::clone(&flight);
-            let runs = Arc::clone(&runs);
-            tokio::spawn(async move {
-                let work = async {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                    runs.fetch_add(1, Ordering::SeqCst);
-                    Ok::<_, ()>(())
-                };
-                flight.run(work).await
-            })
-        })
-        .collect();
-    for task in tasks {
-        task.await.unwrap().unwrap();
-    }
-    assert!((1..=2).contains(&runs.load(Ordering::SeqCst)), "{runs:?}");
-}
-
-#[tokio::test]
-async fn a_failed_run_is_not_reused() {
-    let flight = SingleFlight::default();
-    assert_eq!(flight.run(async { Err(1) }).await, Err(1));
-    assert_eq!(flight.run(async { Ok::<_, i32>(()) }).await, Ok(()));
-}
 
 fn response(version: u64, cluster: &str) -> GetMetadataResponse {
     let metadata = node::Metadata {
@@ -71,6 +38,33 @@ async fn older_maps_and_maps_of_other_clusters_are_ignored() {
             expected,
             "{version} {cluster}"
         );
+    }
+}
+
+#[tokio::test]
+async fn changes_apply_only_to_the_versions_that_they_continue() {
+    let changes = |base_version, version, cluster: &str| {
+        let metadata = |version| response(version, cluster).metadata.unwrap();
+        GetMetadataResponse {
+            changes: Some(node::MetadataChanges {
+                cluster_id: cluster.into(),
+                base_version,
+                version,
+                records: omma_cluster::metadata_records::diff(&metadata(base_version), &metadata(version)),
+            }),
+            ..Default::default()
+        }
+    };
+    let cache = ClusterCache::new(vec![], NodePool::new(PeerDialer::default()));
+    assert!(!cache.apply_metadata(changes(0, 5, "a")));
+    cache.apply_metadata(response(5, "a"));
+    assert!(cache.metadata_request().accepts_changes);
+    assert!(!cache.apply_metadata(changes(5, 9, "b")));
+
+    for (base_version, version, expected) in [(5, 7, 7), (5, 6, 7), (8, 9, 7), (5, 8, 8)] {
+        assert!(cache.apply_metadata(changes(base_version, version, "a")));
+        let map = cache.cached_map().unwrap();
+        assert_eq!((map.version, map.address(1)), (expected, Some("n:1")));
     }
 }
 

@@ -72,6 +72,7 @@ impl GroupHealth {
         let online_voters: Vec<_> = voters.iter().filter_map(|voter| reports.get(voter).copied()).collect();
         // After a recovery from quorum loss, a shard group has fewer voters than the map assigns to it.
         let assigned_count = map.groups.get(&id).map_or(0, |group| group.replicas.len());
+        let assigned_count = assigned_count.min(map.replication_factor as usize);
         let fault = find_fault(&online_voters, voters.len(), assigned_count);
         Self { id, voters, fault }
     }

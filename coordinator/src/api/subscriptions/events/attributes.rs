@@ -45,7 +45,7 @@ pub(super) async fn add_to_events(
                 .get(&event.image_id)
                 .map(|image_values| values::decode_attributes(image_values, ATTRIBUTES).attributes);
             let full_event = pb::Event {
-                image_deleted: attributes.is_none(),
+                image_deleted: event.image_deleted || attributes.is_none(),
                 attributes: attributes.unwrap_or_default(),
                 ..event.clone()
             };

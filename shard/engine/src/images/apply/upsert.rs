@@ -194,6 +194,7 @@ impl CollectionWriter<'_, '_> {
                 score: matched.score,
                 r#box: matched.r#box,
                 frame: matched.frame,
+                content: matched.content,
                 write_micros,
                 // This field is only used in the header record of an event log.
                 last_removed_key: 0,

@@ -17,7 +17,7 @@ use omma_cluster::embeddings::Embeddings;
 use omma_cluster::uid::CollectionUid;
 use omma_common::ids::FieldId;
 use omma_index::attributes::Selection;
-use omma_index::{AllowList, LiveIndex};
+use omma_index::{AllowList, LiveIndex, OutgoingSegments};
 use omma_raft::LogIndex;
 use omma_raft::store::TableView;
 use parking_lot::RwLock;
@@ -156,18 +156,14 @@ impl VectorIndex {
         field: FieldId,
         version: Version,
     ) -> Result<Vec<Vec<f32>>, StateError> {
-        let value = read_field_value(table, uid, field, self.doc_for_version(version))?;
-        let Some(value) = value.filter(|value| value.version == version) else {
-            return Ok(Vec::new());
-        };
+        read_vectors(table, uid, field, self.doc_for_version(version), version)
+    }
 
-        let Embeddings { whole_image, parts } = decode_embeddings(&value.bytes)?;
-        let mut vectors = Vec::with_capacity(1 + parts.len());
-        if !whole_image.is_empty() {
-            vectors.push(whole_image);
-        }
-        vectors.extend(parts.into_iter().map(|(_, vector)| vector));
-        Ok(vectors)
+    /// Takes a snapshot of the sealed segments, in which the retired values are removed.
+    pub(in crate::images) fn outgoing_segments(&self) -> Option<OutgoingSegments> {
+        // A value that stops being retired before this line is already removed from the index.
+        let retired_versions = self.retired.read().keys().copied().collect();
+        self.index.outgoing_segments(retired_versions)
     }
 
     /// Approximate memory, in bytes.
@@ -175,6 +171,28 @@ impl VectorIndex {
         // `LaterVersions` stores each pair of a document and a version twice, once for each direction.
         self.index.memory_bytes() + 2 * self.later_versions.read().docs.capacity() * size_of::<[Version; 2]>()
     }
+}
+
+/// Reads the exact vectors of a document's value. Returns none unless the value exists and has this `version`.
+pub(in crate::images) fn read_vectors(
+    table: &TableView,
+    uid: CollectionUid,
+    field: FieldId,
+    doc: DocId,
+    version: Version,
+) -> Result<Vec<Vec<f32>>, StateError> {
+    let value = read_field_value(table, uid, field, doc)?;
+    let Some(value) = value.filter(|value| value.version == version) else {
+        return Ok(Vec::new());
+    };
+
+    let Embeddings { whole_image, parts } = decode_embeddings(&value.bytes)?;
+    let mut vectors = Vec::with_capacity(1 + parts.len());
+    if !whole_image.is_empty() {
+        vectors.push(whole_image);
+    }
+    vectors.extend(parts.into_iter().map(|(_, vector)| vector));
+    Ok(vectors)
 }
 
 /// Translates a selection of documents into an allow list of versions.

@@ -16,7 +16,7 @@ use omma_raft::store::{ReplacedFiles, StoreError};
 use tokio::sync::oneshot;
 
 use super::compaction::{self, CompactionPermit};
-use super::{LARGE_REBUILD_LOCK, MIN_IDLE_WAIT, Maintenance, MaintenanceState, indexing};
+use super::{LARGE_REBUILD_LOCK, MIN_IDLE_WAIT, Maintenance, MaintenanceState, checkpoints, indexing};
 use crate::error::StateError;
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::collection::Indexes;
@@ -201,7 +201,7 @@ fn replace_checkpoint(
     state: &mut MaintenanceState,
 ) -> Result<(), StateError> {
     let is_large = collection.stats().indexed >= checkpoint::MIN_NEW_IMAGES;
-    if is_large && super::checkpoint_if_room(replica, data, collection, state)? {
+    if is_large && checkpoints::write_if_room(replica, data, collection, state)? {
         return Ok(());
     }
     indexing::remove_checkpoint(data, collection)

@@ -253,7 +253,7 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
 /// Invalidates the checkpoint if the change lists in the table have grown too large. Replacing or removing the
 /// checkpoint then deletes the lists.
 ///
-/// A new checkpoint is expensive, so this happens only when the lists hold several changes for each image.
+/// This happens only if the collection is too small for checkpoints, or if changes outpace the optional ones.
 pub(super) fn limit_change_lists(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;

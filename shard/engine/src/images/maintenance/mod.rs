@@ -6,6 +6,7 @@
 //!
 //! A *checkpoint* is a copy of a collection's indexes on disk. The saved result of a request is called its *outcome*.
 
+mod checkpoints;
 mod compaction;
 pub(super) mod erasure;
 mod indexing;
@@ -24,6 +25,7 @@ use omma_index::{LiveIndex, MaintenanceContext, attributes};
 use omma_raft::LogIndex;
 use parking_lot::{Mutex, MutexGuard};
 
+pub(super) use self::checkpoints::write_final_checkpoints;
 pub use self::compaction::CompactionPermit;
 use omma_raft::store::Batch;
 
@@ -46,28 +48,23 @@ const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The wait after a failure, which avoids retrying in a tight loop on a full disk.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
-/// How long after a restart merges and calibration wait for a field's query sample.
+/// How long after a restart or a snapshot, merges and calibration wait for a field's query sample.
 const QUERY_SAMPLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A merge may use the node's memory reserve only if the group has received no writes for this long, because the node
 /// rejects new images until such a merge ends.
 const IDLE_TIME_BEFORE_USING_RESERVE: Duration = Duration::from_secs(30);
 /// Minimum interval between attempts to free memory while the node is at its memory limit.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(10);
-/// A *layout checkpoint* is written only to save new segments or a new calibration. The next one waits for this many
-/// times its duration, which limits layout checkpoints to 5% of the time.
-const LAYOUT_CHECKPOINT_WAIT_RATIO: u32 = 19;
 /// A rebuild or checkpoint that needs more memory than this is *large*. A process runs at most one large rebuild and
 /// one large checkpoint at a time. All groups of a node tend to grow together, so they would otherwise all start at
 /// once.
 const MAX_SMALL_WORK_BYTES: usize = 32 << 20;
 static LARGE_REBUILD_LOCK: Mutex<()> = Mutex::new(());
-static LARGE_CHECKPOINT_LOCK: Mutex<()> = Mutex::new(());
 
 /// A handle to the maintenance thread. Dropping it stops the thread, and waits for it.
 pub(in crate::images) struct Maintenance {
-    /// Dropping this sender tells the thread to stop.
-    stop_sender: Option<mpsc::Sender<()>>,
-    thread: Option<std::thread::JoinHandle<()>>,
+    /// The thread, and a sender that tells it to stop when it is dropped. `None` once the thread has stopped.
+    thread: Mutex<Option<(std::thread::JoinHandle<()>, mpsc::Sender<()>)>>,
     /// A request to prepare an erasure, which the thread takes at the start of its next round.
     erasure_request: Arc<Mutex<Option<PreparationRequest>>>,
 }
@@ -83,19 +80,23 @@ impl Maintenance {
             .spawn(move || run(&replica, stop_receiver, &thread_request))
             .map_err(StateError::Thread)?;
         Ok(Self {
-            stop_sender: Some(stop_sender),
-            thread: Some(thread),
+            thread: Mutex::new(Some((thread, stop_sender))),
             erasure_request,
         })
+    }
+
+    /// Stops the thread, and waits for it.
+    pub(in crate::images) fn stop(&self) {
+        if let Some((thread, stop_sender)) = self.thread.lock().take() {
+            drop(stop_sender);
+            let _ = thread.join();
+        }
     }
 }
 
 impl Drop for Maintenance {
     fn drop(&mut self) {
-        drop(self.stop_sender.take());
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.stop();
     }
 }
 
@@ -105,12 +106,11 @@ fn run(replica: &Arc<Replica>, stop_receiver: mpsc::Receiver<()>, erasure_reques
 
     let mut state = MaintenanceState {
         stop_receiver,
-        started: Instant::now(),
         next_optimization_check: Instant::now(),
         last_memory_release: Instant::now(),
         blocked_work: HashSet::new(),
         outcomes_removed_through: LogIndex::ZERO,
-        next_layout_checkpoint: Instant::now(),
+        next_optional_checkpoint: Instant::now(),
         last_applied: LastApplied {
             index: LogIndex::ZERO,
             time: Instant::now(),
@@ -147,8 +147,6 @@ fn run(replica: &Arc<Replica>, stop_receiver: mpsc::Receiver<()>, erasure_reques
 struct MaintenanceState {
     /// Disconnects when the thread must stop.
     stop_receiver: mpsc::Receiver<()>,
-    /// When the thread started.
-    started: Instant,
     /// When to check again whether a rebuild or checkpoint is due. The check is expensive for a large graph, so it is
     /// postponed after a failure, or if the node has no room for the work.
     next_optimization_check: Instant,
@@ -158,8 +156,8 @@ struct MaintenanceState {
     blocked_work: HashSet<&'static str>,
     /// The log index up to which all expired request outcomes have been removed.
     outcomes_removed_through: LogIndex,
-    /// The earliest time for the next layout checkpoint. See [`LAYOUT_CHECKPOINT_WAIT_RATIO`].
-    next_layout_checkpoint: Instant,
+    /// The earliest time for the next checkpoint that is not due to growth.
+    next_optional_checkpoint: Instant,
     last_applied: LastApplied,
 }
 
@@ -314,8 +312,8 @@ fn optimize_index(
     let index = &vector_index.index;
     let memory = &data.config.memory;
 
-    // After a restart, the query sample loads in the background. Work that ran without it would have to be redone.
-    if context.query_sample.is_none() && index.uses_query_sample() && state.started.elapsed() < QUERY_SAMPLE_TIMEOUT {
+    // The query sample loads in the background. Work that ran without it would have to be redone.
+    if context.query_sample.is_none() && index.uses_query_sample() && data.opened_at.elapsed() < QUERY_SAMPLE_TIMEOUT {
         return Ok(false);
     }
 
@@ -423,55 +421,8 @@ fn optimize_and_checkpoint(
         }
     }
 
-    let stats = collection.stats();
-    // An idle group writes checkpoints sooner. Wait until all images are indexed, because a restart would have to index
-    // the rest again.
-    let is_idle = !has_more_work && stats.unindexed == 0 && state.last_applied.time.elapsed() >= IDLE_TIME;
-    let last_checkpoint = *collection.checkpoint_extent.lock();
-    let started = Instant::now();
-    if checkpoint::is_due(last_checkpoint, stats.indexed, is_idle) {
-        checkpoint_if_room(replica, data, collection, state)?;
-    } else if !has_more_work && started >= state.next_layout_checkpoint && needs_layout_checkpoint(collection) {
-        checkpoint_if_room(replica, data, collection, state)?;
-        state.next_layout_checkpoint = Instant::now() + started.elapsed() * LAYOUT_CHECKPOINT_WAIT_RATIO;
-    }
+    checkpoints::write_if_due(replica, data, collection, state, has_more_work)?;
     Ok(has_more_work)
-}
-
-/// Whether the segments or calibrations of a collection have changed since its last checkpoint, and are worth saving.
-/// A bulk load would soon replace them.
-fn needs_layout_checkpoint(collection: &Indexes) -> bool {
-    let is_bulk_loading = |vector_index: &Arc<VectorIndex>| vector_index.index.is_bulk_loading();
-    collection.stats().indexed >= checkpoint::MIN_NEW_IMAGES
-        && !collection.vector_indexes().iter().any(is_bulk_loading)
-        && collection.layout_digests() != *collection.checkpoint_layout.lock()
-}
-
-/// Writes a checkpoint of a collection, unless the node lacks the memory or disk space for it. Returns whether it did.
-fn checkpoint_if_room(
-    replica: &Replica,
-    data: &ReplicaData,
-    collection: &Indexes,
-    state: &mut MaintenanceState,
-) -> Result<bool, StateError> {
-    let disk_bytes = collection.checkpoint_disk_bytes(&data.checkpoint_dir);
-    let disk_space = data
-        .config
-        .disk_space
-        .check_room_for_optional_file(disk_bytes as u64)
-        .map_err(|reason| reason.to_string());
-    let bytes = collection.checkpoint_memory_bytes(disk_bytes);
-    let permit = try_acquire(&LARGE_CHECKPOINT_LOCK, bytes);
-    let memory = data
-        .config
-        .memory
-        .check_room_for_maintenance(bytes)
-        .map_err(|reason| reason.to_string());
-    if permit.is_none() || state.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
-        return Ok(false);
-    }
-    indexing::write_checkpoint(replica, data, collection)?;
-    Ok(true)
 }
 
 /// Removes the data and the checkpoints of dropped collections.

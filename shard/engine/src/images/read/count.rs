@@ -6,13 +6,14 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
+use omma_cluster::attribute_schema;
 use omma_cluster::schema::built_in::ATTRIBUTES;
 use omma_cluster::schema::stored;
 use omma_cluster::slot::{SlotSet, slot_of};
 use omma_cluster::uid::CollectionUid;
 use omma_common::attribute_keys::CountKey;
 use omma_index::AllowList;
-use omma_index::attributes::{AttributeIndex, FacetValue};
+use omma_index::attributes::{AttributeIndex, FacetOptions, FacetValue};
 use omma_proto::attributes::string;
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
 use omma_proto_internal::v1::{
@@ -45,6 +46,8 @@ pub struct CountOptions<'a> {
     pub max_rarer_values: usize,
     /// Restricts each attribute to the values with these keys, unless this is empty.
     pub only_values: &'a [ValueKeys],
+    /// Also lists the attributes of the counted images.
+    pub include_schema: bool,
     /// Only the images in these slots are counted. `None` means all slots that the group serves.
     pub slots: Option<&'a SlotSet>,
 }
@@ -81,25 +84,29 @@ impl ImageState {
         uid: CollectionUid,
         options: &CountOptions<'_>,
     ) -> Result<CountGroupResponse, StateError> {
-        let (snapshot, (image_count, facets)) = self.snapshot_and_select(uid, options.slots, |evaluator| {
+        let (snapshot, (image_count, facets, schema)) = self.snapshot_and_select(uid, options.slots, |evaluator| {
             let index = evaluator.index;
             let selection = evaluator.select(options.filter.unwrap_or(&Filter::default()), None);
-            let count_attribute = |(position, name): (usize, &String)| match options.only_values.get(position) {
-                Some(values) => {
-                    let keys = CountKey::split(&values.keys);
-                    (index.facet_counts_of(name, &selection, options.period, keys), false)
-                }
-                None => {
-                    let limit = MAX_FACET_VALUES + options.max_rarer_values;
-                    index.facet_counts(name, &selection, options.period, limit)
+            let count_attribute = |(position, attribute): (usize, &String)| {
+                let facet = FacetOptions {
+                    attribute,
+                    selection: &selection,
+                    period: options.period,
+                    records: Some(evaluator.records),
+                };
+                match options.only_values.get(position) {
+                    Some(values) => (index.facet_counts_of(facet, CountKey::split(&values.keys)), false),
+                    None => index.facet_counts(facet, MAX_FACET_VALUES + options.max_rarer_values),
                 }
             };
             let facets: Vec<_> = options.attributes.iter().enumerate().map(count_attribute).collect();
-            (selection.len() as u64, facets)
+            let schema = options.include_schema.then(|| index.schema(&selection));
+            (selection.len() as u64, facets, schema)
         })?;
 
         let mut response = CountGroupResponse {
             image_count,
+            schema: schema.map(|schema| attribute_schema::merge([schema])),
             ..CountGroupResponse::default()
         };
         let max_values = if options.only_values.is_empty() {

@@ -3,7 +3,7 @@
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image. The *table* is
 //! the sorted key-value store that holds the documents.
 
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 use omma_cluster::slot::SlotSet;
 use omma_cluster::uid::{CollectionUid, HasUid};
@@ -25,6 +25,8 @@ const MAX_PAGE_BYTES: usize = 4 << 20;
 /// Maximum number of non-matching IDs that a table scan skips before the attribute index is used instead. Skipping this
 /// many takes about a millisecond.
 const MAX_SKIPPED_IDS: usize = 1_000;
+/// The attribute index sorts this many images by ID faster than a table scan finds a page of them.
+const MAX_SMALL_SELECTION: usize = if cfg!(test) { 20 } else { 1_000 };
 
 /// The parameters of a list request.
 #[derive(Debug, Clone, Copy, Default)]
@@ -65,18 +67,8 @@ impl ImageState {
         uid: CollectionUid,
         options: &ListOptions<'_>,
     ) -> Result<(ReadSnapshot, Vec<(SortKey, DocId)>), StateError> {
-        // The table is already sorted by image ID, so try a table scan first for that order. If too few images match,
-        // the scan gives up, and the attribute index finds the page, as it does for every other order.
-        if options.order.is_none() {
-            let (snapshot, selection) =
-                self.snapshot_and_select(uid, options.slots, |evaluator| select(evaluator, options))?;
-            if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
-                return Ok((snapshot, documents));
-            }
-        }
-
         let order = match options.order {
-            None => return self.page_from_index(uid, options, AttributeIndex::page_by_id),
+            None => return self.find_page_in_id_order(uid, options),
             Some(order) if order.shuffled => return self.page_from_index(uid, options, AttributeIndex::page_shuffled),
             Some(order) => Order {
                 attribute: if order.by_create_time {
@@ -97,6 +89,41 @@ impl ImageState {
         Ok((snapshot, documents))
     }
 
+    /// The table is already sorted by image ID, so a scan of it finds the page if most images match. Otherwise, or if
+    /// the scan gives up, the attribute index does, as for every other order.
+    fn find_page_in_id_order(
+        &self,
+        uid: CollectionUid,
+        options: &ListOptions<'_>,
+    ) -> Result<(ReadSnapshot, Vec<(SortKey, DocId)>), StateError> {
+        let (snapshot, progress) = self.snapshot_and_select(uid, options.slots, |evaluator| {
+            let Some(filter) = options.filter else {
+                return ControlFlow::Continue(None);
+            };
+            let in_prefix = evaluator.index.select_narrow_id_prefix(options.id_prefix);
+            let selection = evaluator.select_within(filter, in_prefix.as_ref());
+            let scanned_count = in_prefix.map_or(evaluator.index.len(), |images| images.len());
+            if selection.len() > MAX_SMALL_SELECTION.max(scanned_count / 2) {
+                return ControlFlow::Continue(Some(selection));
+            }
+            ControlFlow::Break(find_in_index(
+                evaluator,
+                Some(&selection),
+                options,
+                AttributeIndex::page_by_id,
+            ))
+        })?;
+
+        let documents = match progress {
+            ControlFlow::Break(documents) => Some(documents),
+            ControlFlow::Continue(selection) => scan_in_id_order(&snapshot, selection.as_ref(), options)?,
+        };
+        match documents {
+            Some(documents) => Ok((snapshot, documents)),
+            None => self.page_from_index(uid, options, AttributeIndex::page_by_id),
+        }
+    }
+
     /// Takes a snapshot, and calls `find_page` with the attribute index and the page that `options` asks for.
     fn page_from_index<T>(
         &self,
@@ -105,23 +132,31 @@ impl ImageState {
         find_page: impl FnOnce(&AttributeIndex, PageOptions<'_>) -> T,
     ) -> Result<(ReadSnapshot, T), StateError> {
         self.snapshot_and_select(uid, options.slots, |evaluator| {
-            let selection = select(evaluator, options);
-            let page_options = PageOptions {
-                selection: selection.as_ref(),
-                id_filter: &|id| id.starts_with(options.id_prefix) && evaluator.is_in_requested_slots(id),
-                after: options.after,
-                count: options.count + 1,
-            };
-            find_page(evaluator.index, page_options)
+            let in_prefix = evaluator.index.select_narrow_id_prefix(options.id_prefix);
+            let matches = options
+                .filter
+                .map(|filter| evaluator.select_within(filter, in_prefix.as_ref()));
+            find_in_index(evaluator, matches.or(in_prefix).as_ref(), options, find_page)
         })
     }
 }
 
-/// Evaluates the filter of a list, if it has one.
-fn select(evaluator: FilterEvaluator, options: &ListOptions<'_>) -> Option<Selection> {
-    options
-        .filter
-        .map(|filter| evaluator.select_ignoring_expiry_and_slots(filter))
+/// Calls `find_page` with the attribute index and the page of `selection` that `options` asks for.
+fn find_in_index<T>(
+    evaluator: FilterEvaluator,
+    selection: Option<&Selection>,
+    options: &ListOptions<'_>,
+    find_page: impl FnOnce(&AttributeIndex, PageOptions<'_>) -> T,
+) -> T {
+    let page_options = PageOptions {
+        selection,
+        id_prefix: options.id_prefix,
+        id_filter: &|id| evaluator.is_in_requested_slots(id),
+        after: options.after,
+        count: options.count + 1,
+        records: Some(evaluator.records),
+    };
+    find_page(evaluator.index, page_options)
 }
 
 /// Reads `documents` into a page. Sets `has_more` if the page cannot hold them all.

@@ -53,7 +53,7 @@ impl ImageState {
         // `find_page_documents` returns one candidate beyond the limit if more images follow.
         let scan_end = candidates.get(MAX_SCANNED_IMAGES).map(|(key, _)| key.clone());
         let marked = match &criteria.mark {
-            Some(mark) => snapshot.select_from_latest_index(mark)?,
+            Some(mark) => snapshot.select_from_latest_index(mark, None)?,
             None => None,
         };
 

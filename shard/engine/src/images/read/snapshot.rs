@@ -16,8 +16,8 @@ use omma_cluster::uid::CollectionUid;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_index::SearchWork;
-use omma_index::attributes::{AttributeIndex, Boosts, KeyLookup, Selection};
-use omma_proto::v1::{Boost, Filter};
+use omma_index::attributes::{AttributeIndex, Boosts, RecordStore, Selection};
+use omma_proto::v1::{AttributeValue, Boost, Filter};
 use omma_proto_internal::v1::{StoredCollection, StoredRecord};
 use omma_raft::store::TableView;
 use parking_lot::Mutex;
@@ -59,25 +59,19 @@ impl ImageState {
         let data = self.data();
         let (view, selected) = data.view_and_select(uid, |view, index| {
             let slot_filter = slots_to_read(&view.slots, slots)?;
-            let images = DocumentReader {
-                table: &view.table,
-                collection: &view.collection,
-            };
-
-            // Filter evaluation cannot return errors, so a failed lookup is saved here and reported afterwards.
-            let lookup_error = Cell::new(None);
-            let find_doc_id = |id: &str| {
-                images.find_doc_id(id).unwrap_or_else(|error| {
-                    lookup_error.set(Some(error));
-                    None
-                })
+            let records = StoredRecords {
+                images: DocumentReader {
+                    table: &view.table,
+                    collection: &view.collection,
+                },
+                error: Cell::new(None),
             };
             let selected = select(FilterEvaluator {
                 index,
                 slot_filter: slot_filter.as_ref(),
-                find_doc_id: &find_doc_id,
+                records: &records,
             });
-            match lookup_error.take() {
+            match records.error.take() {
                 Some(error) => Err::<_, StateError>(error),
                 None => Ok((slot_filter, selected)),
             }
@@ -109,14 +103,37 @@ impl ImageState {
     }
 }
 
+/// Answers the attribute index's lookups from the table.
+struct StoredRecords<'a> {
+    images: DocumentReader<'a, TableView>,
+    /// The index cannot return errors, so a failed lookup is saved here and reported afterwards.
+    error: Cell<Option<StateError>>,
+}
+
+impl StoredRecords<'_> {
+    fn save_error<T>(&self, result: Result<T, StateError>) -> Option<T> {
+        result.map_err(|error| self.error.set(Some(error))).ok()
+    }
+}
+
+impl RecordStore for StoredRecords<'_> {
+    fn key_of(&self, id: &str) -> Option<DocId> {
+        self.save_error(self.images.find_doc_id(id))?
+    }
+
+    fn value(&self, doc: DocId, attribute: &str) -> Option<AttributeValue> {
+        self.save_error(self.images.attributes(doc))?.remove(attribute)
+    }
+}
+
 /// Evaluates filters on the attribute index while a snapshot is taken. The index is read-locked meanwhile.
 #[derive(Clone, Copy)]
 pub struct FilterEvaluator<'a> {
     /// The collection's attribute index.
     pub index: &'a AttributeIndex,
     slot_filter: Option<&'a SlotSet>,
-    /// Looks up the document of an image ID. If a lookup fails, taking the snapshot fails.
-    find_doc_id: KeyLookup<'a>,
+    /// The records in the snapshot. If a lookup fails, taking the snapshot fails.
+    pub(super) records: &'a dyn RecordStore,
 }
 
 impl FilterEvaluator<'_> {
@@ -125,38 +142,46 @@ impl FilterEvaluator<'_> {
         self.slot_filter.is_none_or(|slots| slots.contains(slot_of(id)))
     }
 
-    /// The images that have expired but are not deleted yet. Usually there are none, which is quick to check.
-    pub(crate) fn select_expired(self, expiry: Option<&Expiry>) -> Option<Selection> {
-        let expiry =
-            expiry.filter(|expiry| self.index.has_timestamp_at_or_before(&expiry.attribute, &expiry.cutoff))?;
-        self.index.select_non_empty(&expiry.filter())
+    /// Returns `expiry` if some images have expired but are not deleted yet. Usually there are none, which is quick to
+    /// check.
+    fn pending_expiry(self, expiry: Option<&Expiry>) -> Option<&Expiry> {
+        expiry.filter(|expiry| self.index.has_timestamp_at_or_before(&expiry.attribute, &expiry.cutoff))
+    }
+
+    /// The expired images in `scope`, or else among all. Returns `None` if the collection has none.
+    pub(crate) fn select_expired(self, expiry: Option<&Expiry>, scope: Option<&Selection>) -> Option<Selection> {
+        Some(self.select_within(&self.pending_expiry(expiry)?.filter(), scope))
+    }
+
+    /// The images in `scope`, or else among all, that match `filter`. This costs at most what the scope does.
+    pub fn select_within(self, filter: &Filter, scope: Option<&Selection>) -> Selection {
+        self.index.select_within(filter, scope, Some(self.records))
     }
 
     /// The images that match `filter`, including expired ones and those in other slots.
     pub(crate) fn select_ignoring_expiry_and_slots(self, filter: &Filter) -> Selection {
-        self.index.select_with_key_lookup(filter, self.find_doc_id)
+        self.select_within(filter, None)
     }
 
     /// The images that have not expired and are in the requested slots, or `None` if that is true of all images.
     pub fn select_readable(self, expiry: Option<&Expiry>) -> Option<Selection> {
-        let has_unreadable_images = self.slot_filter.is_some() || self.select_expired(expiry).is_some();
+        let has_unreadable_images = self.slot_filter.is_some() || self.pending_expiry(expiry).is_some();
         has_unreadable_images.then(|| self.select(&Filter::default(), expiry))
     }
 
     /// Prepares the evaluation of `boosts` for a search among the `eligible` images, or among all.
     pub(crate) fn boosts(self, boosts: &[Boost], eligible: Option<&Selection>) -> Boosts {
-        self.index.boosts(boosts, eligible, self.find_doc_id)
+        self.index.boosts(boosts, eligible, Some(self.records))
     }
 
     /// The images that match `filter`, have not expired, and are in the requested slots.
     pub fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
         let mut selection = self.select_ignoring_expiry_and_slots(filter);
-        if let Some(expired) = self.select_expired(expiry) {
+        if let Some(expired) = self.select_expired(expiry, Some(&selection)) {
             selection.remove_all(&expired);
         }
-        if self.slot_filter.is_some() {
-            self.index
-                .retain_ids(&mut selection, |id| self.is_in_requested_slots(id));
+        if let Some(slots) = self.slot_filter {
+            self.index.retain_slots(&mut selection, slots);
         }
         selection
     }
@@ -246,14 +271,18 @@ impl ReadSnapshot {
             .collect()
     }
 
-    /// The documents that match `filter` in the current attribute index, which may be newer than the snapshot.
-    pub(crate) fn select_from_latest_index(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
+    /// The documents in `scope`, or else among all, that match `filter` in the current attribute index, which may be
+    /// newer than the snapshot.
+    pub(crate) fn select_from_latest_index(
+        &self,
+        filter: &Filter,
+        scope: Option<&Selection>,
+    ) -> Result<Option<Selection>, StateError> {
         let Some(indexes) = &self.view.indexes else {
             return Ok(None);
         };
-        Ok(indexes
-            .attributes_as_of(self.view.applied_index)?
-            .select_non_empty(filter))
+        let index = indexes.attributes_as_of(self.view.applied_index)?;
+        Ok(Some(index.select_within(filter, scope, None)))
     }
 }
 

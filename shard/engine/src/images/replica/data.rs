@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::GroupId;
@@ -33,6 +34,8 @@ use crate::images::store::{keys, outcomes};
 /// One generation of a replica's state. Installing a snapshot begins a new generation.
 pub(in crate::images) struct ReplicaData {
     pub(in crate::images) generation: u64,
+    /// When the indexes had been recovered.
+    pub(in crate::images) opened_at: Instant,
     pub(in crate::images) config: IndexingConfig,
     /// Holds the documents, collections, request outcomes and Raft state.
     pub(in crate::images) table: Table,
@@ -105,8 +108,9 @@ impl ReplicaData {
             .map_or(Ok(0), |value| read_u64("size of removed data", &value))?;
         let slots = Arc::new(Slots::from_stored(slots));
 
-        let data = Self {
+        let mut data = Self {
             generation,
+            opened_at: Instant::now(),
             config: config.clone(),
             checkpoint_dir: checkpoint_dir(store.path(), group, generation),
             collections: Collections::default(),
@@ -144,6 +148,7 @@ impl ReplicaData {
             data.collections
                 .mark_cleaned_up(CollectionUid(keys::trailing_u64(&entry?.0)?));
         }
+        data.opened_at = Instant::now();
         Ok(data)
     }
 

@@ -29,6 +29,7 @@ use self::generations::{
 };
 use self::preload::PreloadedIndexes;
 use super::IndexingConfig;
+use super::indexes::collection::Indexes;
 use crate::error::StateError;
 
 /// How long installing a snapshot waits for the readers of the previous generation to finish.
@@ -76,10 +77,11 @@ impl Replica {
 
     /// Builds the next generation and switches to it. Reads use the old generation until the switch.
     ///
-    /// `fill_table` writes the new table, and reports the number of records written so far in its second argument.
+    /// `fill_table` writes the new table, and reports the number of records written so far in its second argument. It
+    /// returns indexes that take the place of checkpoints.
     pub(super) fn install_generation(
         &self,
-        fill_table: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
+        fill_table: impl FnOnce(&Table, &AtomicU64) -> Result<Vec<Indexes>, StateError>,
     ) -> Result<(), StateError> {
         let Self { group, store, data, .. } = self;
         let config = self.data().config.clone();
@@ -93,10 +95,16 @@ impl Replica {
             &self.snapshot_records_received,
         );
         self.snapshot_records_received.store(0, Ordering::Relaxed);
-        fill_result?;
+        if fill_result.is_err()
+            && let Err(error) = remove_generation(store, *group, generation)
+        {
+            tracing::warn!(%error, "cannot remove the files of a failed snapshot installation");
+        }
+        let with_key = |indexes: Indexes| ((generation, indexes.uid), indexes);
+        let preloaded = fill_result?.into_iter().map(with_key).collect();
 
         switch_generation(store, *group, generation)?;
-        let new_data = ReplicaData::open(store, *group, generation, &config, PreloadedIndexes::new())?;
+        let new_data = ReplicaData::open(store, *group, generation, &config, preloaded)?;
         let old_data = std::mem::replace(&mut *data.write(), Arc::new(new_data));
 
         // Wait for the readers of the old generation. If one takes too long, the next restart removes the generation.

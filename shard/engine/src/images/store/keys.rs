@@ -219,6 +219,16 @@ pub(in crate::images) fn move_log_prefix(move_id: u64) -> Vec<u8> {
     build_key(b'd', move_id, &[])
 }
 
+/// Prefix of the [`record`] keys of a collection.
+pub(in crate::images) fn record_prefix(uid: CollectionUid) -> Vec<u8> {
+    build_key(b'r', uid.0, &[])
+}
+
+/// Prefix of the [`value`] keys of a field.
+pub(in crate::images) fn value_prefix(uid: CollectionUid, field: FieldId) -> Vec<u8> {
+    field_key(b'v', uid, field, &[])
+}
+
 /// Prefixes of everything that belongs to a collection, except its [`collection`] key.
 pub(in crate::images) fn collection_data_prefixes(uid: CollectionUid) -> [Vec<u8>; 11] {
     [b'i', b'r', b'g', b'h', b'a', b'b', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid.0, &[]))

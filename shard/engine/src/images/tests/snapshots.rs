@@ -6,9 +6,11 @@ use std::fs::File;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use omma_proto_internal::v1::DeleteRecords;
 use omma_proto_internal::v1::image_command::Command;
+use omma_proto_internal::v1::{DeleteRecords, SnapshotItem};
 use omma_raft::state_machine::{StateMachine, StateMachineError};
+use omma_test_support::{files_containing, until};
+use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -134,6 +136,42 @@ fn a_damaged_snapshot_changes_nothing() {
         Err(StateMachineError::Damaged(_))
     ));
     follower_history.check(&follower);
+}
+
+#[test]
+fn a_snapshot_with_misplaced_items_is_rejected_and_leaves_no_files() {
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let (leader, follower) = (open(&from), open(&to));
+    let mut rng = StdRng::seed_from_u64(seed());
+    let images: Vec<_> = (0..100).map(|i| (format!("misplaced {i}"), unit(&mut rng))).collect();
+    apply(&leader, 1, upsert(&images));
+
+    let (raft, chunks) = leader.snapshot().unwrap();
+    let mut items = Vec::new();
+    for mut chunk in chunks.map(Result::unwrap) {
+        while !chunk.is_empty() {
+            items.push(SnapshotItem::decode_length_delimited(&mut chunk).unwrap());
+        }
+    }
+    let last_record = items.len() - 2;
+    for (source, target, reason) in [
+        (last_record - 1, last_record, "not in order"),
+        (last_record - 2, last_record, "not in order"),
+        (0, last_record, "second start"),
+        (last_record, 0, "no start"),
+    ] {
+        let mut items = items.clone();
+        items[target] = items[source].clone();
+        let chunks = items
+            .into_iter()
+            .map(|item| Ok(item.encode_length_delimited_to_vec().into()));
+        let error = follower.install(raft.clone(), Box::new(chunks)).unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+        until("the received records are gone", || {
+            files_containing(to.path(), &["misplaced"]).is_empty()
+        });
+    }
 }
 
 /// Runs `work` on another thread and returns its result. Panics with the message `what` instead of hanging forever.

@@ -9,12 +9,12 @@
 //!    also called a document, with its field values.
 //! 5. An end item.
 //!
-//! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Indexes
-//! are not sent; the receiver rebuilds them.
+//! The snapshot is read from a point-in-time view of the store, so the sender can continue to apply entries. Sealed
+//! [`super::segments`] travel beside it. The receiver builds the rest of its indexes from the records.
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
@@ -28,26 +28,32 @@ use omma_proto_internal::v1::{
 };
 use omma_raft::LogIndex;
 use omma_raft::format::{message_with_checksum, read_payload, with_checksum};
-use omma_raft::state_machine::SnapshotChunks;
+use omma_raft::state_machine::{DerivedChunks, SnapshotChunks};
 use omma_raft::store::{Batch, Table, TableView};
 use prost::Message;
 
+use super::segments::ReceivedSegments;
 use crate::error::StateError;
+use crate::images::indexes::collection::Indexes;
 use crate::images::replica::data::ReplicaData;
-use crate::images::schema_of;
 use crate::images::store::documents::DocumentReader;
 use crate::images::store::events::{MAX_EVENT_POSITION, events_between, write_event};
+use crate::images::store::keys::DocId;
 use crate::images::store::tombstones::{scan_tombstones, write_tombstone};
 use crate::images::store::writes::{write_record, write_value};
 use crate::images::store::{keys, outcomes};
+use crate::images::{IndexingConfig, schema_of};
 
 /// Version of the snapshot format.
 const FORMAT_VERSION: u32 = 5;
 /// Approximate size of a chunk, which always holds whole items. Tests use a small size to get many chunks from little
 /// data.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
-/// Number of table entries that the receiver writes at once. A record takes two entries, plus one for each value.
-const ENTRIES_PER_BATCH: usize = 768;
+/// The receiver writes at most this many columns without sorting them, if they have at least the following size.
+const MAX_ORDERED_COLUMNS: usize = 32;
+const MIN_ORDERED_COLUMN_BYTES: u64 = if cfg!(test) { 512 } else { 4 << 20 };
+/// Approximate size of the table key of a record or value, with its checksum.
+const ENTRY_OVERHEAD_BYTES: u64 = 32;
 
 fn damaged(reason: impl Into<String>) -> StateError {
     omma_raft::format::damaged("snapshot", reason).into()
@@ -190,24 +196,36 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
     })
 }
 
-/// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`.
-///
-/// On success the table is complete, but not flushed.
+/// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`. Returns the
+/// vector indexes that `derived_chunks` provide.
 pub(in crate::images) fn install(
     table: &Table,
     raft_state: &Bytes,
     chunks: SnapshotChunks,
+    derived_chunks: DerivedChunks,
+    config: &IndexingConfig,
     progress: &AtomicU64,
-) -> Result<(), StateError> {
+) -> Result<Vec<Indexes>, StateError> {
+    let mut loader = table.start_loading()?;
     let mut receiver = SnapshotReceiver::default();
+    let mut derived_chunks = Some(derived_chunks);
     for chunk in chunks {
         let mut chunk = chunk?;
         while !chunk.is_empty() {
             let item = SnapshotItem::decode_length_delimited(&mut chunk).map_err(|error| damaged(error.to_string()))?;
-            receiver.receive(item.item.ok_or_else(|| damaged("an item is empty"))?)?;
-            if receiver.batch.len() >= ENTRIES_PER_BATCH {
-                table.apply(std::mem::take(&mut receiver.batch))?;
+            let item = item.item.ok_or_else(|| damaged("an item is empty"))?;
+            match (item, derived_chunks.take()) {
+                (Item::Start(start), Some(derived_chunks)) => {
+                    for prefix in largest_columns(&start.collections) {
+                        loader.expect_in_order(prefix)?;
+                    }
+                    receiver.receive_start(start)?;
+                    receiver.segments = ReceivedSegments::read(derived_chunks, &receiver.collections, config);
+                }
+                (_, Some(_)) => return Err(damaged("it has no start")),
+                (item, None) => receiver.receive(item)?,
             }
+            loader.add(std::mem::take(&mut receiver.batch))?;
         }
         progress.store(receiver.record_count, Ordering::Relaxed);
     }
@@ -215,17 +233,43 @@ pub(in crate::images) fn install(
     let SnapshotReceiver {
         mut batch,
         collections,
+        segments,
         has_ended,
         ..
     } = receiver;
     if !has_ended {
         return Err(damaged("it is incomplete"));
     }
+    for key in segments.tombstone_keys() {
+        batch.insert(key, []);
+        loader.add(std::mem::take(&mut batch))?;
+    }
     for collection in collections.into_values() {
         batch.insert(keys::collection(collection.uid()), message_with_checksum(&collection));
     }
     batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
-    Ok(table.apply(batch)?)
+    loader.add(batch)?;
+    loader.finish()?;
+
+    Ok(segments.into_indexes(table, config))
+}
+
+/// Returns the key prefixes of the largest columns. A *column* holds the records of a collection, or the values of one
+/// field. Its keys end with the document ID, so they arrive in order.
+fn largest_columns(collections: &[StoredCollection]) -> BTreeSet<Vec<u8>> {
+    let size = |count: u64, bytes: u64| count.saturating_mul(ENTRY_OVERHEAD_BYTES).saturating_add(bytes);
+    let mut columns = Vec::new();
+    for collection in collections.iter().filter(|collection| !collection.dropped) {
+        let uid = collection.uid();
+        columns.push((size(collection.image_count, 0), keys::record_prefix(uid)));
+        for (field, totals) in &collection.totals {
+            columns.push((size(totals.image_count, totals.bytes), keys::value_prefix(uid, *field)));
+        }
+    }
+    columns.retain(|(bytes, _)| *bytes >= MIN_ORDERED_COLUMN_BYTES);
+    columns.sort_unstable();
+    let largest = columns.into_iter().rev().take(MAX_ORDERED_COLUMNS);
+    largest.map(|(_, prefix)| prefix).collect()
 }
 
 /// Converts snapshot items to table entries.
@@ -235,6 +279,9 @@ pub(in crate::images) fn install(
 struct SnapshotReceiver {
     batch: Batch,
     collections: HashMap<CollectionUid, StoredCollection>,
+    segments: ReceivedSegments,
+    /// The latest document of each collection.
+    last_docs: HashMap<CollectionUid, DocId>,
     /// Number of records received so far.
     record_count: u64,
     /// Whether the end item has arrived with the correct record count.
@@ -246,7 +293,7 @@ struct SnapshotReceiver {
 impl SnapshotReceiver {
     fn receive(&mut self, item: Item) -> Result<(), StateError> {
         match item {
-            Item::Start(start) => return self.receive_start(start),
+            Item::Start(_) => return Err(damaged("it has a second start")),
             Item::Outcome(outcome) => {
                 self.batch.insert(
                     keys::outcome(LogIndex(outcome.log_index), outcome.position),
@@ -334,6 +381,9 @@ impl SnapshotReceiver {
             .get_mut(&CollectionUid(collection_uid))
             .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
+        if self.last_docs.insert(collection.uid(), doc) >= Some(doc) {
+            return Err(damaged("its records are not in order"));
+        }
 
         // The document ID is the version (log position) of the write that created the document. No value can be older.
         let is_valid = |(id, value): (&FieldId, &StoredValue)| {
@@ -350,6 +400,7 @@ impl SnapshotReceiver {
         write_record(&mut self.batch, collection, doc, &record);
         for (field, value) in &values {
             write_value(&mut self.batch, collection, *field, doc, value);
+            self.segments.compare((collection.uid(), *field), doc, value);
         }
         self.record_count += 1;
         Ok(())

@@ -14,6 +14,7 @@ use omma_index::AllowList;
 use omma_index::attributes::Selection;
 
 use self::bounds::{Prior, bisect_threshold};
+pub(super) use self::pass::MAX_DIRECTLY_SCORED;
 use self::pass::{Depth, Pass};
 use self::ranking::Ranking;
 use self::seeds::select_seeds;

@@ -11,7 +11,7 @@ use crate::images::SearchScope;
 use crate::search::retrieve::{Goal, SCORE_EPSILON};
 
 /// Reading this many stored embeddings costs about as much as starting a search of a large index.
-const MAX_DIRECTLY_SCORED: usize = 24;
+pub(in crate::search) const MAX_DIRECTLY_SCORED: usize = 24;
 /// The base from which each [`Depth`] is computed. It is small in tests, so that a few images exercise all passes.
 const BASE_DEPTH: usize = if cfg!(test) { 2 } else { 128 };
 

@@ -75,7 +75,7 @@ fn assert_matches_records(boosts: &Boosts, query: &[Boost], records: &BTreeMap<u
         let expected: Vec<_> = query.iter().map(|boost| expected_contribution(boost, record)).collect();
         assert_eq!(boosts.contributions(*key).collect::<Vec<_>>(), expected);
         assert!(boosts.bounds().contains(&boosts.total(*key)));
-        let rows = vec![None, boosts.live.keys.row_of(*key)];
+        let rows = vec![None, boosts.eligible.keys.row_of(*key)];
         assert_eq!(boosts.totals(&super::RowBatch { rows }), [0.0, boosts.total(*key)]);
     }
 
@@ -103,7 +103,7 @@ proptest! {
         for (key, record) in &old_records {
             index.insert(*key, record);
         }
-        let old_boosts = index.boosts(&query, None, &|_| None);
+        let old_boosts = index.boosts(&query, None, None);
 
         let mut records = BTreeMap::new();
         for (key, old) in &old_records {
@@ -117,6 +117,6 @@ proptest! {
         }
 
         assert_matches_records(&old_boosts, &query, &old_records);
-        assert_matches_records(&index.boosts(&query, None, &|_| None), &query, &records);
+        assert_matches_records(&index.boosts(&query, None, None), &query, &records);
     }
 }

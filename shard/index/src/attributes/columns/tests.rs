@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use omma_common::attribute_keys::CountKey;
 use omma_proto::attributes::{integer, string};
-use omma_proto::v1::{AttributeValue, Filter, Period};
+use omma_proto::v1::{AttributeValue, Filter};
 use omma_text::QueryAnalyzer;
 use parking_lot::RwLock;
 use proptest::prelude::{ProptestConfig, proptest};
@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::attributes::{AttributeIndex, Order, PageOptions, compact, fuzzing, random};
+use crate::attributes::{AttributeIndex, FacetOptions, Order, PageOptions, compact, fuzzing, random};
 use crate::tests::allocator::ALLOCATED;
 
 type Attributes = BTreeMap<String, AttributeValue>;
@@ -39,7 +39,7 @@ fn read_everything(index: &AttributeIndex, records: &Records, seed: u64) -> Vec<
     let all = index.select(&Filter::default());
     let doc_values = index.doc_values(NAMES);
     for attribute in NAMES {
-        let (counts, _) = index.facet_counts(attribute, &all, Period::Unspecified, 100);
+        let (counts, _) = index.facet_counts(FacetOptions::new(attribute, &all), 100);
         let counts: Vec<(CountKey, u64)> = counts.iter().map(|(value, count)| (value.key(), *count)).collect();
         let values: Vec<_> = records.keys().map(|key| doc_values.value(*key, attribute)).collect();
 
@@ -49,10 +49,8 @@ fn read_everything(index: &AttributeIndex, records: &Records, seed: u64) -> Vec<
             truncates_strings: false,
         };
         let options = PageOptions {
-            selection: None,
-            id_filter: &|_| true,
-            after: &[],
             count: records.len(),
+            ..PageOptions::default()
         };
         let read_value = |key| records[&key].get(attribute).cloned().ok_or(key);
         let page = index.page_by_attribute(order, options).finish(read_value).unwrap();

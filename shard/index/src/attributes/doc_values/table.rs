@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::attributes::ALLOCATION_OVERHEAD_BYTES;
+use crate::attributes::cost::count_visits;
 use crate::simd::int8::{PREFETCH_BATCH, prefetch};
 
 /// The number of consecutive rows that share a chunk. A write shifts or copies at most one chunk.
@@ -39,6 +40,7 @@ impl Table {
     }
 
     fn locate(&self, row: u32) -> Option<(&Chunk, usize)> {
+        count_visits(1);
         let (_, chunk) = &self.chunks[self.find_chunk(row).ok()?];
         Some((chunk, chunk.find(row).ok()?))
     }

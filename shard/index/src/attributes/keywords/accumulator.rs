@@ -7,6 +7,7 @@ use omma_text::{Bm25, FieldNorm};
 use roaring::MultiOps;
 
 use super::Postings;
+use crate::attributes::cost::count_visits;
 
 const WINDOW_ROWS: usize = if cfg!(test) { 16 } else { 1 << 14 };
 
@@ -30,8 +31,12 @@ pub(super) fn score_rows(bm25: &Bm25, mut terms: Vec<Vec<Postings>>) -> Vec<(u32
     let posting_count = count_postings(&terms).min(u64::from(last_row) + 1);
     let mut scores = Vec::with_capacity(posting_count as usize);
     let mut window = Window::new(WINDOW_ROWS.min(last_row as usize + 1));
-    for first_row in (0..=last_row).step_by(WINDOW_ROWS) {
-        let rows = first_row..=first_row + (WINDOW_ROWS as u32 - 1);
+    let mut next_row = 0;
+    while let Some(row) = first_match_from(&terms, next_row) {
+        count_visits(1);
+        let first_row = row - row % WINDOW_ROWS as u32;
+        next_row = first_row.saturating_add(WINDOW_ROWS as u32);
+        let rows = first_row..=next_row - 1;
         for (term, (lists, tables)) in (0..).zip(terms.iter().zip(&tables)) {
             for (postings, impacts) in lists.iter().zip(tables) {
                 window.add(rows.clone(), term, postings, impacts);
@@ -44,6 +49,12 @@ pub(super) fn score_rows(bm25: &Bm25, mut terms: Vec<Vec<Postings>>) -> Vec<(u32
         });
     }
     scores
+}
+
+/// Returns the first row from `start` on that matches any term.
+fn first_match_from(terms: &[Vec<Postings>], start: u32) -> Option<u32> {
+    let lists = terms.iter().flatten();
+    lists.filter_map(|postings| postings.rows.range(start..).next()).min()
 }
 
 /// Drops rows that cannot reach the minimum score, as in MaxScore (Turtle and Flood, 1995). The weakest terms are

@@ -20,10 +20,9 @@ use roaring::{MultiOps, RoaringBitmap};
 
 use self::forward::ForwardIndex;
 pub use self::scores::KeywordScores;
-pub(super) use self::word_index::WordIndex;
-use super::bounds::Float;
+pub(super) use self::word_index::{RequiredWord, WordIndex};
 use super::column::Column;
-use super::dictionary::Rows;
+use super::dictionary::{Rows, union_within};
 use super::posting::all_rows;
 use super::{AttributeIndex, Selection};
 
@@ -93,11 +92,13 @@ impl AttributeIndex {
         KeywordScores::new(self, accumulator::score_rows(&Bm25::new(query), terms.collect()))
     }
 
-    /// Returns the records that match at least one term and none of that term's exceptions, regardless of their scores.
-    pub fn select_any_term(&self, query: &KeywordQuery) -> Selection {
+    /// Returns the records in `scope`, or else among all, that match at least one term and none of that term's
+    /// exceptions, regardless of their scores.
+    pub fn select_any_term(&self, query: &KeywordQuery, scope: Option<&Selection>) -> Selection {
+        let scope = self.scope_rows(scope);
         let columns = self.keyword_columns(query);
         let rows = query.terms.iter().map(|term| {
-            let rows = self.rows_with_term(query, &columns, term, &self.live_rows);
+            let rows = self.rows_with_term(query, &columns, term, &scope);
             match exception_term(term) {
                 Some(exception) => &rows - self.rows_with_term(query, &columns, &exception, &rows),
                 None => rows,
@@ -106,27 +107,29 @@ impl AttributeIndex {
         self.to_selection(rows.union())
     }
 
-    /// Returns the records that match every term, each in any attribute, regardless of their scores.
-    pub fn select_all_terms(&self, query: &KeywordQuery) -> Selection {
+    /// Returns the records in `scope`, or else among all, that match every term, each in any attribute, regardless of
+    /// their scores.
+    pub fn select_all_terms(&self, query: &KeywordQuery, scope: Option<&Selection>) -> Selection {
         let columns = self.keyword_columns(query);
         // The rarest term comes first, so that the phrases of the others are verified in few rows.
         let mut terms: Vec<_> = query.terms.iter().collect();
         terms.sort_by_key(|term| term.document_frequency);
 
-        let mut rows = self.live_rows.clone();
+        let mut rows = self.scope_rows(scope);
         for term in terms {
-            rows = self.rows_with_term(query, &columns, term, &rows);
+            rows = Cow::Owned(self.rows_with_term(query, &columns, term, &rows));
         }
-        self.to_selection(rows)
+        self.to_selection(rows.into_owned())
     }
 
-    /// Returns the matching records for each term, regardless of their scores.
-    pub fn select_each_term(&self, query: &KeywordQuery) -> Vec<Selection> {
+    /// Returns the matching records in `scope`, or else among all, for each term, regardless of their scores.
+    pub fn select_each_term(&self, query: &KeywordQuery, scope: Option<&Selection>) -> Vec<Selection> {
+        let scope = self.scope_rows(scope);
         let columns = self.keyword_columns(query);
         let rows = query
             .terms
             .iter()
-            .map(|term| self.rows_with_term(query, &columns, term, &self.live_rows));
+            .map(|term| self.rows_with_term(query, &columns, term, &scope));
         rows.map(|rows| self.to_selection(rows)).collect()
     }
 
@@ -160,11 +163,9 @@ impl AttributeIndex {
             let Some(column) = column else { continue };
             let mut matches = column.texts.words.find_matches(&expander, scope);
             if let Some(integer) = expander.integer() {
-                let mut rows = column.integers.in_range(self.keys.len(), |value| value.cmp(&integer));
-                if let Some(number) = exact_float(integer) {
-                    rows |= column.number_lists.in_range(|member| member.cmp(&Float(number)));
-                }
-                *matches.entry((MatchKind::Exact, 1)).or_default() |= rows & scope;
+                let lists = exact_float(integer).and_then(|number| column.number_lists.posting(number));
+                let rows = column.integers.rows_equal_to(integer, scope, self.keys.len()) | union_within(lists, scope);
+                *matches.entry((MatchKind::Exact, 1)).or_default() |= rows;
             }
 
             matches.retain(|_, rows| !rows.is_empty());

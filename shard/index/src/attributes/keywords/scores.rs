@@ -7,8 +7,10 @@ use roaring::RoaringBitmap;
 use crate::attributes::keys::Keys;
 use crate::attributes::{AttributeIndex, RowBatch, Selection};
 
-/// A lookup searches the matches among this many consecutive rows.
-const BUCKET_ROWS: usize = if cfg!(test) { 4 } else { 256 };
+/// A lookup searches the matches among at least this many consecutive rows.
+const MIN_BUCKET_ROWS: usize = if cfg!(test) { 4 } else { 256 };
+/// If less than `1 / SPARSE_DIVISOR` of all rows match, a dense bitset costs more than it saves.
+const SPARSE_DIVISOR: usize = 512;
 
 /// A snapshot of the records that match a keyword query, with their scores. Like a [`Selection`], it holds no lock.
 #[derive(Clone)]
@@ -17,6 +19,8 @@ pub struct KeywordScores {
     scores: Vec<(u32, f32)>,
     /// The position in `scores` at which each bucket of rows begins, followed by the number of matches.
     bucket_starts: Vec<u32>,
+    /// The binary logarithm of the number of rows in a bucket. Buckets do not outnumber the matches.
+    bucket_bits: u32,
     keys: Keys,
     /// Identifies the numbering of the rows.
     generation: u64,
@@ -25,9 +29,13 @@ pub struct KeywordScores {
 impl KeywordScores {
     /// `scores` must be in ascending order of row.
     pub(super) fn new(index: &AttributeIndex, scores: Vec<(u32, f32)>) -> Self {
-        let mut bucket_starts = vec![0; index.keys.len().div_ceil(BUCKET_ROWS) + 1];
+        let bucket_rows = MIN_BUCKET_ROWS
+            .max(index.keys.len() / scores.len().max(1))
+            .next_power_of_two();
+        let bucket_bits = bucket_rows.ilog2();
+        let mut bucket_starts = vec![0; index.keys.len().div_ceil(bucket_rows) + 1];
         for (end, (row, _)) in (1..).zip(&scores) {
-            bucket_starts[*row as usize / BUCKET_ROWS + 1] = end;
+            bucket_starts[(*row as usize >> bucket_bits) + 1] = end;
         }
         // An empty bucket ends where it begins.
         for bucket in 1..bucket_starts.len() {
@@ -36,6 +44,7 @@ impl KeywordScores {
         Self {
             scores,
             bucket_starts,
+            bucket_bits,
             keys: index.keys.clone(),
             generation: index.generation,
         }
@@ -62,7 +71,10 @@ impl KeywordScores {
     }
 
     fn score_of_row(&self, row: u32) -> Option<f32> {
-        let &[start, end] = self.bucket_starts.get(row as usize / BUCKET_ROWS..)?.first_chunk()?;
+        let &[start, end] = self
+            .bucket_starts
+            .get(row as usize >> self.bucket_bits..)?
+            .first_chunk()?;
         let bucket = &self.scores[start as usize..end as usize];
         let position = bucket.binary_search_by_key(&row, |(row, _)| *row).ok()?;
         Some(bucket[position].1)
@@ -75,13 +87,19 @@ impl KeywordScores {
 
     /// Returns the records whose scores are in `range`.
     pub fn select(&self, range: impl RangeBounds<f32>) -> Selection {
-        // Setting bits without branching is several times faster than appending to a Roaring bitmap.
-        let mut bits = vec![0u8; self.scores.last().map_or(0, |(row, _)| *row as usize / 8 + 1)];
-        for (row, score) in &self.scores {
-            bits[*row as usize / 8] |= u8::from(range.contains(score)) << (row % 8);
-        }
+        let rows = if self.len() * SPARSE_DIVISOR < self.keys.len() {
+            let matches = self.scores.iter().filter(|(_, score)| range.contains(score));
+            matches.map(|(row, _)| *row).collect()
+        } else {
+            // Setting bits without branching is several times faster than appending to a Roaring bitmap.
+            let mut bits = vec![0u8; self.scores.last().map_or(0, |(row, _)| *row as usize / 8 + 1)];
+            for (row, score) in &self.scores {
+                bits[*row as usize / 8] |= u8::from(range.contains(score)) << (row % 8);
+            }
+            RoaringBitmap::from_lsb0_bytes(0, &bits)
+        };
         Selection {
-            rows: RoaringBitmap::from_lsb0_bytes(0, &bits),
+            rows,
             keys: self.keys.clone(),
             generation: self.generation,
         }

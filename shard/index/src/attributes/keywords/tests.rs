@@ -97,7 +97,7 @@ fn check_query(index: &AttributeIndex, records: &[Record], query: &KeywordQuery)
         .filter(|record| scorer.matches_any_term(&record.id, &record.attributes));
     assert!(
         index
-            .select_any_term(query)
+            .select_any_term(query, None)
             .keys()
             .eq(matching.map(|record| record.key))
     );
@@ -106,10 +106,10 @@ fn check_query(index: &AttributeIndex, records: &[Record], query: &KeywordQuery)
         let matching = records
             .iter()
             .filter(|record| scorer.matches_all_terms(&record.id, &record.attributes));
-        let selection = index.select_all_terms(&required);
+        let selection = index.select_all_terms(&required, None);
         assert!(selection.keys().eq(matching.map(|record| record.key)), "{required:?}");
     }
-    for (term, selection) in query.terms.iter().zip(index.select_each_term(query)) {
+    for (term, selection) in query.terms.iter().zip(index.select_each_term(query, None)) {
         assert_eq!(term.document_frequency, selection.len() as u64);
     }
 }

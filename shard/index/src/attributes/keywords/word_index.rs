@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use omma_text::{Document, MatchKind, TermExpander, Vocabulary, required_words};
+use omma_text::{Document, MatchKind, TermExpander, Vocabulary};
 use roaring::{MultiOps, RoaringBitmap};
 
 use super::forward::ForwardIndex;
 use super::sequence::{self, PhrasePattern};
-use crate::attributes::dictionary::{Dictionary, Rows, union};
+use crate::attributes::dictionary::{Dictionary, Rows, union_within};
+use crate::attributes::row_sets;
 use crate::simd::int8::{PREFETCH_BATCH, prefetch};
 
 /// Lists the rows that have at least one token.
@@ -22,6 +23,9 @@ const LENGTH_MARKER: u8 = 0xfe;
 const FREQUENCY_MARKER: u8 = 0xff;
 /// The number of bytes to load from the start of each sequence.
 const PREFETCH_BYTES: usize = 64;
+
+/// The spellings of a word in a `has words` filter, each as a sequence of tokens. A text must have one of them.
+pub(in crate::attributes) type RequiredWord = Vec<Vec<String>>;
 
 /// The inverted index and the forward index of an attribute's words.
 #[derive(Clone, Default)]
@@ -54,10 +58,22 @@ impl WordIndex {
         self.dictionary.memory_bytes() + self.forward.memory_bytes()
     }
 
+    /// Returns an upper bound on the number of rows that have `word`.
+    pub(in crate::attributes) fn max_rows_with(&self, word: &RequiredWord) -> u64 {
+        let row_count = |token: &String| self.dictionary.get(token.as_bytes()).map_or(0, Rows::len);
+        word.iter()
+            .filter_map(|phrase| phrase.iter().map(row_count).min())
+            .sum()
+    }
+
     /// Returns the rows in `scope` that pass a `has words` filter.
-    pub(in crate::attributes) fn rows_with_all_words(&self, words: &str, scope: &RoaringBitmap) -> RoaringBitmap {
+    pub(in crate::attributes) fn rows_with_all_words(
+        &self,
+        words: &[RequiredWord],
+        scope: &RoaringBitmap,
+    ) -> RoaringBitmap {
         let mut rows = None;
-        for spellings in required_words(words) {
+        for spellings in words {
             let scope = rows.as_ref().unwrap_or(scope);
             let matches = spellings
                 .iter()
@@ -96,7 +112,7 @@ impl WordIndex {
         }
         let mut matches: BTreeMap<_, _> = lists
             .into_iter()
-            .map(|(key, lists)| (key, restrict(union(lists), scope)))
+            .map(|(key, lists)| (key, union_within(lists, scope)))
             .collect();
 
         for (phrase, kind) in phrases {
@@ -129,14 +145,14 @@ impl WordIndex {
         let mut lists = lists.unwrap_or_default();
         lists.sort_by_key(|rows| rows.len());
 
-        let mut rows = union(lists.first().copied());
+        let mut rows = union_within(lists.first().copied(), scope);
         for list in lists.into_iter().skip(1) {
             match list {
-                Rows::Bitmap(bitmap) => rows &= bitmap,
-                Rows::Inline(_) => rows &= union([list]),
+                Rows::Bitmap(bitmap) => rows = row_sets::restrict(rows, bitmap),
+                Rows::Inline(_) => rows = union_within([list], &rows),
             }
         }
-        restrict(rows, scope)
+        rows
     }
 
     /// Keeps the `candidates` in which a phrase's tokens are adjacent and in order. Each must have all of the tokens.
@@ -169,16 +185,6 @@ impl Vocabulary for WordIndex {
         self.dictionary
             .iter_from(first.as_bytes())
             .map_while(|(key, _)| str::from_utf8(key).ok())
-    }
-}
-
-/// Intersects `rows` with `scope`. This takes no time if the scope has no gaps.
-fn restrict(rows: RoaringBitmap, scope: &RoaringBitmap) -> RoaringBitmap {
-    let has_no_gaps = scope.max().is_some_and(|last| u64::from(last) + 1 == scope.len());
-    if has_no_gaps && rows.max() <= scope.max() {
-        rows
-    } else {
-        rows & scope
     }
 }
 

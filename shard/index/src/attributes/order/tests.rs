@@ -25,10 +25,9 @@ fn values() -> impl Strategy<Value = Kind> {
 
 fn options(after: &[u8], count: usize) -> PageOptions<'_> {
     PageOptions {
-        selection: None,
-        id_filter: &|_| true,
         after,
         count,
+        ..PageOptions::default()
     }
 }
 

@@ -98,13 +98,11 @@ fn counts_and_orders_have_only_the_new_values() {
     index.update(4, &n(3), &n(4));
     let all = index.select(&Filter::default());
     assert_eq!(index.distinct_integers("n", &all), [3]);
-    let (counts, _) = index.facet_counts("n", &all, Default::default(), 10);
+    let (counts, _) = index.facet_counts(FacetOptions::new("n", &all), 10);
     assert_eq!(counts.into_iter().map(|(_, count)| count).collect::<Vec<_>>(), [2]);
     let options = PageOptions {
-        selection: None,
-        id_filter: &|_: &str| true,
-        after: &[],
         count: 10,
+        ..PageOptions::default()
     };
     let page = index.page_by_attribute(
         Order {

@@ -75,6 +75,7 @@ fn observe_group(group_id: GroupId, model: &GroupModel, up: &BTreeSet<NodeId>) -
             .collect(),
         learners: model.learners.clone(),
         eligible_leaders: ready.clone(),
+        ready_learners: &ready & &model.learners,
         caught_up_members: ready,
         image_count: u64::from(group_id),
     })
@@ -195,6 +196,9 @@ impl World {
         }
 
         for step in &steps {
+            self.check_planned(step);
+        }
+        for step in &steps {
             let fault = self.draw_fault(delivery);
             if fault == StepFault::Lost {
                 continue;
@@ -234,6 +238,9 @@ impl World {
         for _ in 0..FAULT_TICKS {
             if self.rng.random_bool(0.3) {
                 self.inject_fault();
+            }
+            if self.scales && self.rng.random_bool(0.15) {
+                self.inject_scaling();
             }
             self.tick();
             self.reconcile(Delivery::Faulty);

@@ -50,17 +50,18 @@ impl World {
         let alive: Vec<NodeId> = self
             .nodes
             .iter()
-            .filter(|(_, node)| !node.dead)
+            .filter(|(_, node)| !node.dead && !node.is_read_replica)
             .map(|(id, _)| *id)
             .collect();
         let Some(id) = alive.choose(&mut self.rng).copied() else {
             return;
         };
 
+        let node_count = self.nodes.values().filter(|node| !node.is_read_replica).count();
         match self.rng.random_range(0..19) {
             0..3 => self.nodes.get_mut(&id).unwrap().up = false,
             3..8 => self.restart_nodes(),
-            8 if self.nodes.len() < MAX_NODES => self.join(None),
+            8 if node_count < MAX_NODES => self.join(None),
             9 if self.can_lose(id) => {
                 // The node loses its disk, and returns with a new ID at the same address.
                 self.kill(id);
@@ -117,6 +118,7 @@ impl World {
     pub(super) fn kill(&mut self, id: NodeId) {
         *self.nodes.get_mut(&id).unwrap() = SimNode {
             dead: true,
+            is_read_replica: self.nodes[&id].is_read_replica,
             ..SimNode::default()
         };
         for model in self.groups.values_mut() {

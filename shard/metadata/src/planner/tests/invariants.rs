@@ -9,8 +9,9 @@ use omma_proto_internal::v1::{DiskSpaceLevel, Group};
 
 use super::world::World;
 use crate::groups::target_group_count;
+use crate::moves::NO_NODE;
 use crate::nodes::is_active;
-use crate::planner::{MAX_CONCURRENT_MOVES, initial};
+use crate::planner::{MAX_CONCURRENT_MOVES, members};
 
 impl World {
     /// Checks that every hash slot has exactly one owner, and that no group takes part in two slot moves.
@@ -41,17 +42,18 @@ impl World {
     /// Checks what must hold at all times.
     pub(super) fn check_invariants(&self) {
         self.check_slots();
+        self.check_read_replicas();
 
         for group in &self.metadata.groups {
             let model = &self.groups[&group.group_id];
             let distinct: BTreeSet<_> = group.replicas.iter().collect();
-            assert_eq!(distinct.len(), self.replication, "{group:?}");
-            assert_eq!(model.voters.len(), self.replication, "{model:?}");
+            assert_eq!(distinct.len(), group.replicas.len(), "{group:?}");
+            assert!(self.replica_counts.contains(&distinct.len()), "{group:?}");
+            assert!(self.replica_counts.contains(&model.voters.len()), "{model:?}");
             if let Some(replica_move) = &group.r#move {
-                assert!(
-                    !group.replicas.contains(&replica_move.to_node_id)
-                        && group.replicas.contains(&replica_move.from_node_id)
-                );
+                let from = replica_move.from_node_id;
+                assert!(!group.replicas.contains(&replica_move.to_node_id));
+                assert!(group.replicas.contains(&from) || (from == NO_NODE && self.metadata.target_replication != 0));
             }
         }
         assert!(!self.groups[&METADATA_GROUP].voters.is_empty());
@@ -91,7 +93,8 @@ impl World {
         }
 
         let usable_zones: BTreeSet<&str> = usable.iter().map(|id| self.zone(*id)).collect();
-        if usable_zones.len() >= 3 {
+        // Five or more replicas need as many voters, wherever the nodes are.
+        if usable_zones.len() >= 3 && self.replication < 5 {
             assert!(
                 2 * most_in_one_zone < voters.len(),
                 "one zone has the majority: {voter_zones:?}"
@@ -107,6 +110,7 @@ impl World {
 
         for group in &self.metadata.groups {
             self.check_matches_map(group);
+            assert!(group.replicas.len() <= self.replication, "{group:?}");
             if has_enough_nodes {
                 self.check_placement(group, &usable);
                 self.check_leader(group);
@@ -121,8 +125,7 @@ impl World {
             self.check_resharded();
         }
 
-        let voter_count =
-            initial::metadata_voter_count(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
+        let voter_count = members::target_voter_count(&self.metadata, usable.iter().map(|id| self.zone(*id)));
         if usable.len() < voter_count {
             return;
         }
@@ -149,16 +152,21 @@ impl World {
         let model = &self.groups[&group.group_id];
         let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
         assert_eq!(model.voters, replicas);
-        assert_eq!(model.learners, BTreeSet::new());
+        assert_eq!(model.learners, self.running_read_replicas());
+        assert!(model.learners.iter().eq(&group.read_replicas), "{group:?}");
         assert!(group.r#move.is_none());
 
         for (id, node) in self.nodes.iter().filter(|(_, node)| node.up) {
             let has_data = node.groups_on_disk.contains(&group.group_id);
-            assert_eq!(has_data, replicas.contains(id), "node {id}, {group:?}");
+            assert_eq!(
+                has_data,
+                replicas.contains(id) || node.is_read_replica,
+                "node {id}, {group:?}"
+            );
         }
     }
 
-    /// Checks that a group's replicas are on usable nodes, in as many zones as possible.
+    /// Checks that a group's replicas are on usable nodes, and spread as evenly over zones as possible.
     fn check_placement(&self, group: &Group, usable: &BTreeSet<NodeId>) {
         let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
         assert!(replicas.is_subset(usable), "{group:?} on {usable:?}");
@@ -166,6 +174,21 @@ impl World {
             self.zone_count(&replicas),
             self.zone_count(usable).min(self.replication)
         );
+        assert_eq!(replicas.len(), self.replication, "{group:?}");
+
+        let count_in_zone_of = |id: &NodeId| {
+            replicas
+                .iter()
+                .filter(|other| self.zone(**other) == self.zone(*id))
+                .count()
+        };
+        let most_in_one_zone = replicas.iter().map(count_in_zone_of).max().unwrap();
+        for other in usable.difference(&replicas) {
+            assert!(
+                count_in_zone_of(other) + 1 >= most_in_one_zone,
+                "{group:?} could use {other}"
+            );
+        }
     }
 
     /// Checks that the preferred leader leads if it has ample disk space, and that a node with a full disk leads only

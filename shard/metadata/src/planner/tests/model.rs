@@ -73,6 +73,7 @@ impl GroupModel {
 #[derive(Debug, Default)]
 pub(super) struct SimNode {
     pub(super) up: bool,
+    pub(super) is_read_replica: bool,
     pub(super) disk_space: DiskSpaceLevel,
     /// Whether the node has failed permanently.
     pub(super) dead: bool,

@@ -25,9 +25,15 @@ fn the_cluster_recovers_from_any_faults() {
         None => 0..env_number("OMMA_SIM_RUNS").unwrap_or(50),
     };
     for seed in seeds {
-        let run = std::panic::catch_unwind(|| World::new(seed).run());
-        if run.is_err() {
-            panic!("failed with OMMA_SIM_SEED={seed}");
+        for scales in [false, true] {
+            let run = std::panic::catch_unwind(|| {
+                World {
+                    scales,
+                    ..World::new(seed)
+                }
+                .run()
+            });
+            assert!(run.is_ok(), "failed with OMMA_SIM_SEED={seed}, scales: {scales}");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The simulated cluster, and what happens in it without the planner.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use omma_cluster::slot::slot_set;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
@@ -28,7 +29,12 @@ pub(super) struct World {
     pub(super) delayed_steps: Vec<(Step, u64)>,
     pub(super) moves_started: usize,
     pub(super) next_node: NodeId,
+    /// The replication factor that was last requested.
     pub(super) replication: usize,
+    /// From the lowest to the highest replication factor so far.
+    pub(super) replica_counts: RangeInclusive<usize>,
+    /// Whether the faults include changes of the replication factor, and read replicas.
+    pub(super) scales: bool,
 }
 
 impl World {
@@ -76,6 +82,8 @@ impl World {
             moves_started: 0,
             next_node: nodes.len() as u64 + 1,
             replication,
+            replica_counts: replication..=replication,
+            scales: false,
         };
         let form = FormCluster {
             cluster_id: "c".into(),
@@ -117,6 +125,8 @@ impl World {
             }
         }
 
+        self.register_read_replicas();
+
         let up = self.up_nodes();
         let group_ids: Vec<GroupId> = self.groups.keys().copied().collect();
         for group_id in group_ids {
@@ -150,8 +160,8 @@ impl World {
 
         for &node_id in up {
             let is_member = model.is_member(node_id);
-            let is_placed = in_map.is_none_or(|group| is_placed_on(group, node_id));
             let node = self.nodes.get_mut(&node_id).unwrap();
+            let is_placed = node.is_read_replica || in_map.is_none_or(|group| is_placed_on(group, node_id));
             if is_placed && group_id != METADATA_GROUP {
                 node.groups_on_disk.insert(group_id);
             }

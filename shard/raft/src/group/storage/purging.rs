@@ -8,6 +8,10 @@
 //! afterwards. If these entries were purged, the leader would have to send another snapshot, and under constant writes
 //! this would never end. They are therefore retained unless disk space runs low, because accepting writes is more
 //! important.
+//!
+//! A new member must not replay the whole log, which holds images that have been deleted since: its node may already
+//! have completed their erasure. The first entry is therefore purged once the membership has changed, so that every
+//! new member starts from a snapshot. Until then, [`crate::group::network`] withholds that entry.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -223,10 +227,12 @@ pub(in crate::group) async fn run_purge_loop(
 
         // When openraft asks for a snapshot, the state machine only flushes itself to disk. The index of openraft's
         // latest snapshot is therefore the index of the latest flush.
-        let (flushed_index, purged_index) = {
+        let (flushed_index, purged_index, has_changed_members) = {
             let current = metrics.borrow_watched();
-            (current.snapshot.index(), current.purged.index())
+            let has_changed_members = current.membership_config.log_id().index() > Some(0);
+            (current.snapshot.index(), current.purged.index(), has_changed_members)
         };
+        let first_index_to_keep = first_index_to_keep.max(has_changed_members.then_some(1));
 
         let mut has_stopped = false;
         if let Some(target) = purge_target(
@@ -239,7 +245,7 @@ pub(in crate::group) async fn run_purge_loop(
             has_stopped = raft.trigger().purge_log(target).await.is_err();
         }
 
-        // If the size limit requires purging entries that are not flushed yet, trigger a snapshot to flush them.
+        // If entries that are not flushed yet must be purged, trigger a snapshot to flush them.
         // openraft ignores the trigger while it is already building a snapshot.
         let needs_flush =
             first_index_to_keep.is_some_and(|first_kept| flushed_index.is_none_or(|flushed| flushed + 1 < first_kept));

@@ -54,6 +54,7 @@ async fn unknown_groups_and_malformed_messages_are_rejected() {
             }),
         }),
         to: 1,
+        ..Default::default()
     });
     let chunk = Message::Chunk(Bytes::from_static(b"chunk"));
     let wrong_trailer = Message::Trailer(proto::SnapshotTrailer {

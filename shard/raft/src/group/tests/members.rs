@@ -174,6 +174,29 @@ async fn new_node_at_an_old_address_accepts_no_entries_for_the_old_node() {
     cluster.shutdown().await;
 }
 
+/// A replayed log would put deleted images on the new member's disk.
+#[tokio::test(flavor = "multi_thread")]
+async fn new_member_of_a_short_log_starts_from_a_snapshot_under_any_leader() {
+    for kills_leader in [false, true] {
+        let mut cluster = Cluster::new(3, RaftTimings::default()).await;
+        cluster.propose("x").await;
+        cluster.wait_for_convergence().await;
+        let leader = cluster.leader().await;
+        cluster.start(4).await;
+        cluster.add_learner(leader, 4).await;
+        if kills_leader {
+            cluster.kill(leader).await;
+        }
+
+        cluster.propose("y").await;
+        assert_eq!(cluster.wait_for_convergence().await.len(), 2);
+        for (id, node) in &cluster.nodes {
+            assert_eq!(node.state.installed_snapshots() > 0, *id == 4, "node {id}");
+        }
+        cluster.shutdown().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn outdated_membership_change_is_rejected() {
     let mut cluster = Cluster::new(3, RaftTimings::default()).await;

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::state_machine::{CommittedEntry, SnapshotChunks, StateMachine, StateMachineError};
+use crate::state_machine::{CommittedEntry, DerivedChunks, SnapshotChunks, StateMachine, StateMachineError};
 
 #[derive(Clone, Default)]
 struct Contents {
@@ -32,6 +32,9 @@ pub(in crate::group) struct MemoryState {
     contents: Arc<Mutex<Contents>>,
     disk: Option<Arc<SimulatedDisk>>,
     installed_snapshots: AtomicUsize,
+    is_stalled: AtomicBool,
+    /// The derived data of the last installed snapshot.
+    pub(in crate::group) received_derived_chunks: Mutex<Vec<Bytes>>,
 }
 
 impl MemoryState {
@@ -41,8 +44,13 @@ impl MemoryState {
         Arc::new(Self {
             contents: Arc::new(Mutex::new(contents)),
             disk: Some(disk.clone()),
-            installed_snapshots: AtomicUsize::new(0),
+            ..Self::default()
         })
+    }
+
+    /// Stops or resumes applying entries.
+    pub(in crate::group) fn set_stalled(&self, is_stalled: bool) {
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
     }
 
     /// Returns the applied commands in log order.
@@ -62,6 +70,9 @@ impl StateMachine for MemoryState {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateMachineError> {
+        while self.is_stalled.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         let mut contents = self.contents.lock();
         contents.raft_state = Some(raft_state);
 
@@ -122,5 +133,19 @@ impl StateMachine for MemoryState {
         };
         self.installed_snapshots.fetch_add(1, Ordering::Relaxed);
         self.flush()
+    }
+
+    fn derived_chunks(&self) -> DerivedChunks {
+        Box::new(std::iter::once(Bytes::from("derived")))
+    }
+
+    fn install_with_derived(
+        &self,
+        raft_state: Bytes,
+        chunks: SnapshotChunks,
+        derived_chunks: DerivedChunks,
+    ) -> Result<(), StateMachineError> {
+        *self.received_derived_chunks.lock() = derived_chunks.collect();
+        self.install(raft_state, chunks)
     }
 }

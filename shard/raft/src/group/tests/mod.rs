@@ -1,11 +1,13 @@
 //! Tests with real replicas that run in one process and communicate over loopback gRPC. This file is the test harness.
 
+mod follower_reads;
 mod force_quorum;
 mod hosts;
 mod leaders;
 mod members;
 pub(super) mod memory_state;
 mod proposals;
+mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -83,6 +85,8 @@ struct Cluster {
     dir: tempfile::TempDir,
     /// The timings for nodes that are started from now on.
     timings: RaftTimings,
+    /// The disk of nodes that are started from now on.
+    disk_space: DiskSpace,
     addresses: AddressBook,
     storage: BTreeMap<NodeId, NodeStorage>,
     /// The running nodes.
@@ -95,6 +99,7 @@ impl Cluster {
         let mut cluster = Self {
             dir: tempfile::tempdir().unwrap(),
             timings,
+            disk_space: DiskSpace::unchecked(),
             addresses: AddressBook::default(),
             storage: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -142,10 +147,9 @@ impl Cluster {
 
         let timings = self.timings.clone();
         let addresses = self.addresses.clone();
-        let open_host = move || {
-            let disk_space = DiskSpace::unchecked();
-            RaftHost::open(&data_dir, id, timings, addresses, Default::default(), disk_space).unwrap()
-        };
+        let disk_space = self.disk_space.clone();
+        let open_host =
+            move || RaftHost::open(&data_dir, id, timings, addresses, Default::default(), disk_space).unwrap();
         let host = tokio::task::spawn_blocking(open_host).await.unwrap();
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

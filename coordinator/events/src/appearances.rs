@@ -13,7 +13,7 @@ use std::time::Duration;
 use omma_proto_internal::v1::FrameRange;
 
 /// The maximum number of appearances in a cursor.
-pub(super) const MAX_APPEARANCES: usize = 64;
+pub(crate) const MAX_APPEARANCES: usize = 64;
 /// The maximum number of appearances in a cursor that are not the latest one of their video. They absorb frames that
 /// arrive out of order.
 const MAX_SUPERSEDED: usize = 8;
@@ -21,7 +21,7 @@ const MAX_SUPERSEDED: usize = 8;
 const MAX_OBJECTS: u32 = 4;
 
 /// Adds a matching frame to `appearances`, and returns whether it begins a new one.
-pub(super) fn add_frame(appearances: &mut Vec<FrameRange>, frame: FrameRange, max_gap: Duration) -> bool {
+pub(crate) fn add_frame(appearances: &mut Vec<FrameRange>, frame: FrameRange, max_gap: Duration) -> bool {
     // Keep separate windows for "at least one object", "at least two objects" and so on, as if they were different
     // videos. Otherwise a parked car would hide all passing ones.
     let mut is_new = false;

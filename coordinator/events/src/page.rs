@@ -20,7 +20,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_proto::v1 as pb;
-use omma_proto_internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
+use omma_proto_internal::v1::{EventContent, EventCursor, ListGroupEventsResponse, StoredEvent};
 use omma_validate as validate;
 use prost::Message;
 
@@ -36,25 +36,40 @@ const LOG_HEADER_KEY: u64 = 0;
 
 /// Where a reader begins.
 #[derive(Debug)]
-pub(super) enum StartPosition {
+pub enum StartPosition {
+    /// At the oldest retained event.
     Oldest,
+    /// After all existing events.
     Now,
+    /// After the events that this cursor has passed.
     After(EventCursor),
 }
 
 /// Determines which stored events a page contains.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct PageSettings {
+pub struct PageSettings {
     /// The maximum number of events in the page.
-    pub(super) max_events: usize,
+    pub max_events: usize,
     /// The number of events that was requested from each origin. Merging more could take them out of order.
-    pub(super) scan_count: usize,
+    pub scan_count: usize,
     /// See `Subscription.appearance_gap`.
-    pub(super) appearance_gap: Duration,
+    pub appearance_gap: Duration,
+}
+
+/// One page of events.
+#[derive(Debug)]
+pub struct Page {
+    /// The page as readers receive it.
+    pub response: pb::ListEventsResponse,
+    /// For each event of the response, the content of its image, if the subscription has `once_per_file`.
+    pub contents: Vec<Option<EventContent>>,
 }
 
 /// Decodes a cursor. Returns `None` for an empty string.
-pub(super) fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
+///
+/// # Errors
+/// Fails if the text is not a cursor.
+pub fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
     validate::bytes_at_most("cursor", text.len(), "cursor bytes", MAX_CURSOR_BYTES)?;
     if text.is_empty() {
         return Ok(None);
@@ -74,12 +89,12 @@ fn encode_cursor(cursor: &EventCursor) -> String {
 
 /// Returns a page with the oldest events after `cursor`, and the cursor of the next page. Skips the frames that
 /// continue an appearance.
-pub(super) fn merge(
+pub fn merge(
     start: &StartPosition,
     mut cursor: EventCursor,
     responses: Vec<(GroupId, ListGroupEventsResponse)>,
     settings: PageSettings,
-) -> (pb::ListEventsResponse, EventCursor) {
+) -> (Page, EventCursor) {
     let mut logs = BTreeMap::<GroupId, BTreeMap<u64, StoredEvent>>::new();
     let mut missed = matches!(start, StartPosition::After(previous) if may_have_changed_silently(previous, &cursor));
     let last_keys: BTreeMap<GroupId, u64> = responses
@@ -118,17 +133,15 @@ pub(super) fn merge(
             .collect()
     };
     let logs = logs.into_iter().map(unread_events).collect();
-    let page = take_oldest(logs, &mut cursor, settings);
-    (pb::ListEventsResponse { missed, ..page }, cursor)
+    let mut page = take_oldest(logs, &mut cursor, settings);
+    page.response.missed = missed;
+    (page, cursor)
 }
 
 /// Fills a page from the unread events of each origin, and advances `cursor` past them.
-fn take_oldest(
-    mut logs: Vec<VecDeque<StoredEvent>>,
-    cursor: &mut EventCursor,
-    settings: PageSettings,
-) -> pb::ListEventsResponse {
+fn take_oldest(mut logs: Vec<VecDeque<StoredEvent>>, cursor: &mut EventCursor, settings: PageSettings) -> Page {
     let mut events = Vec::new();
+    let mut contents = Vec::new();
     let pop_oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut()
             .filter(|log| !log.is_empty())
@@ -161,6 +174,7 @@ fn take_oldest(
             pb::EventKind::Unspecified => pb::EventKind::Matched,
             kind => kind,
         };
+        contents.push(event.content);
         events.push(pb::Event {
             kind: kind.into(),
             image_id: event.image_id,
@@ -172,12 +186,13 @@ fn take_oldest(
         });
     }
 
-    pb::ListEventsResponse {
+    let response = pb::ListEventsResponse {
         has_more: events.is_empty() && scanned_count == settings.scan_count,
         events,
         cursor: encode_cursor(cursor),
         missed: false,
-    }
+    };
+    Page { response, contents }
 }
 
 /// Whether images may have changed without an event between two cursors of a change feed.
@@ -193,6 +208,17 @@ mod tests {
     use omma_proto_internal::v1::{EventPosition, FrameRange};
 
     use super::*;
+
+    fn merge(
+        start: &StartPosition,
+        cursor: EventCursor,
+        responses: Vec<(GroupId, ListGroupEventsResponse)>,
+        settings: PageSettings,
+    ) -> (pb::ListEventsResponse, EventCursor) {
+        let (page, next_cursor) = super::merge(start, cursor, responses, settings);
+        assert_eq!(page.contents.len(), page.response.events.len());
+        (page.response, next_cursor)
+    }
 
     fn settings(max_events: usize) -> PageSettings {
         PageSettings {
