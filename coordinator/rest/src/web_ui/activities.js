@@ -1,6 +1,4 @@
-// Polls the current collection, and shows what `omma serve FOLDER` is doing for it, such as indexing files.
-import { collectionPath, fetchJson } from './api.js';
-import { CollectionPoller } from './poller.js';
+// Shows what `omma serve FOLDER` is doing for the open collection, such as indexing files.
 import { el, formatMegabytes, formatNumber, pluralize } from './ui.js';
 
 const TITLES = {
@@ -31,45 +29,8 @@ function renderActivity(activity) {
   );
 }
 
-export class ActivityBanner {
-  /** @type {Rest.Activity[]} */
-  activities = [];
-
-  /**
-   * @param {HTMLElement} root
-   * @param {(collectionInfo: Rest.Collection) => void} onUpdate Called after each successful poll.
-   */
-  constructor(root, onUpdate) {
-    this.root = root;
-    this.onUpdate = onUpdate;
-    /** @type {CollectionPoller<Rest.Activities>} */
-    this.poller = new CollectionPoller({
-      request: (collection, options) => fetchJson(collectionPath(collection, '/activities'), options),
-      onReset: () => this.#show([]),
-      onResponse: (response) => this.#update(response),
-    });
-  }
-
-  /** @param {Maybe<string>} collection */
-  track(collection) {
-    this.poller.track(collection);
-  }
-
-  /**
-   * Shows a response, and returns whether more changes are expected soon.
-   * @param {Rest.Activities | null} response
-   */
-  #update(response) {
-    // One activity often follows another, so poll once more at the short interval after the last one has ended.
-    const wasActive = this.activities.length > 0;
-    this.#show(response?.activities ?? []);
-    if (response) this.onUpdate(response.collection);
-    return wasActive || this.activities.length > 0 || response?.collection.image_count === 0;
-  }
-
-  /** @param {Rest.Activity[]} activities */
-  #show(activities) {
-    this.activities = activities;
-    this.root.replaceChildren(...activities.map(renderActivity));
-  }
-}
+/**
+ * @param {HTMLElement} root
+ * @param {Rest.Activity[]} activities
+ */
+export const showActivities = (root, activities) => root.replaceChildren(...activities.map(renderActivity));

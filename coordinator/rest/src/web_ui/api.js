@@ -1,162 +1,30 @@
 // A client of Omma's REST API. URLs are relative, so the web UI also works behind a proxy with a path prefix.
+import { invalidateAll } from './live.js';
+import { request } from './request.js';
 
-const API_KEY_STORAGE_NAME = 'omma.key';
+export { ApiError, describeStatus } from './api_error.js';
+export { auth, keepTrying } from './request.js';
+
+/** The server accepts at most this many image IDs in one request. */
+export const MAX_IDS_PER_REQUEST = 1000;
 const MAX_LISTED_COLLECTIONS = 1000;
+const WRITE_RETRY_FOR_MS = 20000;
 
-export class ApiError extends Error {
-  /**
-   * @param {string} message
-   * @param {Partial<Rest.ErrorStatus> & { status?: number, retryAfter?: number, namespace?: string }} details
-   */
-  constructor(message, { status = 0, code = '', reason = '', fields = [], retryAfter = 0, namespace = '' } = {}) {
-    super(message);
-    this.status = status;
-    this.code = code;
-    this.reason = reason;
-    this.fields = fields;
-    this.retryAfter = retryAfter;
-    /** The namespace of the credentials, if the request was denied because of it. */
-    this.namespace = namespace;
-  }
+let isClusterIntact = false;
 
-  /** Whether a retry may succeed. Status 0 means that no response arrived. */
-  get isRetryable() {
-    return this.status === 0 || [429, 502, 503].includes(this.status);
-  }
-
-  /** Whether the request is invalid. */
-  get isClientError() {
-    return this.status >= 400 && this.status < 500 && !this.isRetryable;
-  }
-
-  /** Whether the server rejected the request's `Host` or `Origin`. API key errors share this code, but set `reason`. */
-  get isOriginError() {
-    return this.code === 'PERMISSION_DENIED' && !this.reason;
-  }
-
-  /** Whether the server could not read an image file. */
-  get isImageError() {
-    return this.isClientError && ['INVALID_IMAGE', 'UNSUPPORTED_IMAGE', 'IMAGE_TOO_LARGE'].includes(this.reason);
-  }
-
-  /** Whether a selected model no longer exists, or does not support the query. */
-  get isModelError() {
-    return ['FIELD_NOT_FOUND', 'VECTOR_SPACE_MISMATCH', 'NO_ENCODER'].includes(this.reason);
-  }
-
-  /** Whether the filter is invalid. */
-  get isFilterError() {
-    return (
-      this.fields.some(({ field }) => /(^|\.)filter/.test(field ?? '')) ||
-      /FILTER/.test(this.reason) ||
-      // The message of a syntax error ends with a caret that points into the filter.
-      /\n *\^\s*$/.test(this.message)
-    );
-  }
+/**
+ * Records whether every shard group is known to have a leader.
+ * @param {boolean} isIntact
+ */
+export function setClusterIntact(isIntact) {
+  isClusterIntact = isIntact;
 }
 
 /**
- * The API key, and hooks that other modules install. `promptForKey` resolves to null if the user cancels.
- * `namespace` is the namespace that the credentials are bound to. It is empty until a denied request reveals it.
- * @type {{
- *   promptForKey(wasRejected: boolean): Promise<string | null>,
- *   showOriginError(error: ApiError): void,
- *   onNamespaceChange(): void,
- *   namespace: string,
- *   readonly key: string | null,
- * }}
+ * Returns the consistency level for reads. A lagging replica could miss the change that has caused a reload, so any
+ * replica will do only if a leader may be missing.
  */
-export const auth = {
-  promptForKey: async () => null,
-  showOriginError: () => {},
-  onNamespaceChange: () => {},
-  namespace: '',
-  get key() {
-    return sessionStorage.getItem(API_KEY_STORAGE_NAME);
-  },
-};
-
-/** @type {Promise<string | null> | null} */
-let pendingKeyPrompt = null;
-
-/**
- * Messages for error responses that come from a reverse proxy instead of Omma.
- * @type {Record<number, string>}
- */
-const PROXY_ERROR_MESSAGES = {
-  404: 'The proxy in front of Omma does not forward this path.',
-  413: 'The proxy in front of Omma rejected the request as too large. In nginx, raise client_max_body_size.',
-  502: 'The proxy cannot reach Omma.',
-};
-
-/** @param {Response} response */
-async function parseError(response) {
-  /** @type {{ error?: Partial<Rest.ErrorStatus> }} */
-  const { error = {} } = await response.json().catch(() => ({}));
-  const message =
-    error.message ||
-    error.fields?.[0]?.description ||
-    PROXY_ERROR_MESSAGES[response.status] ||
-    `The server returned status ${response.status}.`;
-  // Turn the message into a sentence: remove the field path, add a period, and capitalize it.
-  const sentence = message.replace(/^targets\[\d+\]\./, '').replace(/\w$/, '$&.');
-  return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), {
-    ...error,
-    status: response.status,
-    retryAfter: Number(response.headers.get('retry-after')) || 0,
-    namespace: response.headers.get('omma-namespace') ?? '',
-  });
-}
-
-/**
- * Sends a request. On a 401 response, prompts for an API key and retries, unless `noKeyPrompt` is set.
- * @param {string} path
- * @param {RequestOptions} options
- */
-export async function request(path, { noKeyPrompt = false, headers = {}, ...options } = {}) {
-  for (;;) {
-    const key = auth.key;
-    let response;
-    try {
-      response = await fetch(path, {
-        ...options,
-        redirect: 'manual',
-        headers: key ? { ...headers, authorization: `Bearer ${key}` } : headers,
-      });
-    } catch (error) {
-      if (/** @type {Error} */ (error).name === 'AbortError') throw error;
-      throw new ApiError('The server is not responding.');
-    }
-
-    if (response.ok) return response;
-    // Omma never redirects, so this comes from a proxy, and leads to a login page that only a navigation can show.
-    if (response.type === 'opaqueredirect') {
-      throw new ApiError('Your session has ended. Reload the page to log in again.', { status: 401 });
-    }
-    if (response.status !== 401 || noKeyPrompt) {
-      const error = await parseError(response);
-      if (error.isOriginError) auth.showOriginError(error);
-      // A late response to the previous key says nothing about the current one.
-      if (error.namespace && auth.key === key) {
-        auth.namespace = error.namespace;
-        auth.onNamespaceChange();
-      }
-      throw error;
-    }
-    // Another request has obtained a new key in the meantime.
-    if (auth.key !== key) continue;
-    pendingKeyPrompt ??= auth.promptForKey(key !== null).finally(() => {
-      pendingKeyPrompt = null;
-    });
-
-    const newKey = await pendingKeyPrompt;
-    if (!newKey) throw new ApiError('This server requires an API key. Reload the page to enter one.', { status: 401 });
-    sessionStorage.setItem(API_KEY_STORAGE_NAME, newKey);
-    // The new key may have another namespace, or none. The next denied request reveals it.
-    auth.namespace = '';
-    auth.onNamespaceChange();
-  }
-}
+export const readConsistency = () => (isClusterIntact ? 'linearizable' : 'any');
 
 /**
  * Parses JSON, converting integers outside the safe range to BigInts. The reviver is slow, so it is used only if the
@@ -178,7 +46,31 @@ function parseJson(text) {
  * Sends a request and parses its JSON response. The type `T` is not checked at run time.
  * @type {<T = unknown>(path: string, options?: RequestOptions) => Promise<T>}
  */
-export const fetchJson = async (path, options) => parseJson(await (await request(path, options)).text());
+export const fetchJson = async (path, options = {}) =>
+  parseJson(await request(path, options, (response) => response.text()));
+
+/**
+ * Fetches a file, and the headers of its response.
+ * @param {string} path
+ * @param {RequestOptions} options
+ */
+export const fetchFile = (path, options = {}) =>
+  request(path, options, async (response) => ({ blob: await response.blob(), headers: response.headers }));
+
+/**
+ * Sends a request that changes something, and then reloads whatever is shown. The change takes effect at most once,
+ * however often it is retried.
+ * @type {<T = unknown>(path: string, options: RequestOptions) => Promise<T>}
+ */
+export const write = (path, options) => {
+  // `crypto.randomUUID` is missing on pages that are served over plain HTTP.
+  const key = crypto.getRandomValues(new BigUint64Array(2)).join('-');
+  const headers = { 'idempotency-key': key, ...options.headers };
+  // A request that has failed may have taken effect, too.
+  return /** @type {Promise<never>} */ (
+    fetchJson(path, { retryForMs: WRITE_RETRY_FOR_MS, ...options, headers }).finally(invalidateAll)
+  );
+};
 
 /** @param {Params | [string, Params[string]][]} values */
 export const queryString = (values) => new URLSearchParams(/** @type {Record<string, string>} */ (values));
@@ -218,11 +110,13 @@ export const quoteString = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$
  */
 export const quoteAttribute = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : quoteString(name, '`'));
 
-export async function listCollections() {
+/** @param {RequestOptions} options */
+export async function listCollections(options) {
   const collections = [];
   for (let token = ''; ; ) {
+    const path = `v1/collections?page_size=100${token && `&page_token=${encodeURIComponent(token)}`}`;
     /** @type {Rest.Collections} */
-    const page = await fetchJson(`v1/collections?page_size=100${token && `&page_token=${encodeURIComponent(token)}`}`);
+    const page = await fetchJson(path, options);
     collections.push(...(page.collections ?? []));
     token = page.next_page_token;
     if (!token || collections.length >= MAX_LISTED_COLLECTIONS) return collections;
@@ -264,54 +158,27 @@ export const listJobs = async (collection, options) =>
  * @param {string} action
  * @returns {Promise<Rest.Job>}
  */
-export const controlJob = (id, action) => fetchJson(`v1/jobs/${id}/${action}`, { method: 'POST' });
+export const controlJob = (id, action) => write(`v1/jobs/${id}/${action}`, { method: 'POST' });
 
 /**
- * Fetches stored images with their attributes and thumbnails.
+ * Fetches stored images with their attributes. Omits those that do not exist.
  * @param {string} collection
  * @param {string[]} ids
+ * @param {RequestOptions & { includesThumbnails?: boolean }} options
  */
-export async function getImages(collection, ids) {
-  /**
-   * @param {string[]} ids
-   * @param {string} query
-   * @returns {Promise<Rest.Image[]>}
-   */
-  const fetchBatch = async (ids, query) => {
-    if (!ids.length) return [];
+export async function getImages(collection, ids, { includesThumbnails = true, ...options } = {}) {
+  const images = [];
+  for (let remainingIds = ids; remainingIds.length; ) {
     /** @type {Rest.Images & { remaining_ids: string[] }} */
     const response = await fetchJson(
-      collectionPath(collection, `/get${query}`),
-      jsonPost({ ids, include_thumbnail: true }, { noKeyPrompt: true }),
+      collectionPath(collection, `/get?consistency=${readConsistency()}`),
+      jsonPost({ ids: remainingIds, include_thumbnail: includesThumbnails }, options),
     );
-    return [...response.images, ...(await fetchBatch(response.remaining_ids, query))];
-  };
-
-  const images = await fetchBatch(ids, '?consistency=any');
-  const foundIds = new Set(images.map(({ id }) => id));
-  // A lagging replica may lack the newest images, so retry the missing ones with the default consistency.
-  return [
-    ...images,
-    ...(await fetchBatch(
-      ids.filter((id) => !foundIds.has(id)),
-      '',
-    )),
-  ];
+    images.push(...response.images);
+    remainingIds = response.remaining_ids;
+  }
+  return images;
 }
-
-/** @param {string} collection */
-export const createCollection = (collection) => request(collectionPath(collection), { method: 'PUT' });
-
-/**
- * @param {string} collection
- * @param {string} id
- * @param {Blob} file
- */
-export const upsertImage = (collection, id, file) =>
-  fetchJson(imagePath(collection, id), {
-    method: 'PUT',
-    body: toImageBody(file),
-  });
 
 /**
  * Strips a content type that is not an image type, so that the server detects the format from the bytes.
@@ -334,8 +201,8 @@ export const toBase64 = (blob) =>
 /** @type {(name: string, values: string[]) => [string, string][]} */
 const repeatParameter = (name, values) => values.map((value) => [name, value]);
 
-/** Searches may use any replica and return partial results, for which the UI shows a warning. */
-const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
+/** Searches may return partial results, for which the UI shows a warning. */
+const searchOptions = () => ({ consistency: readConsistency(), allow_partial: true });
 
 /**
  * Searches with one or more targets, which are the query's texts and images. Only the first may be an image file.
@@ -347,6 +214,7 @@ const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
  *   k: number,
  *   filter?: string,
  *   attribute_names?: string,
+ *   text_attributes?: string[],
  *   min_relevance?: number,
  *   min_score?: number,
  *   facets?: Rest.Facet[],
@@ -365,7 +233,7 @@ export async function search(collection, targets, { signal, models, facets = [],
   const path = (extraParams) =>
     collectionPath(
       collection,
-      `/search?${queryString([...Object.entries({ ...SEARCH_OPTIONS, ...extraParams }), ...repeatedParams])}`,
+      `/search?${queryString([...Object.entries({ ...searchOptions(), ...extraParams }), ...repeatedParams])}`,
     );
 
   if (first.image && !others.length) {
@@ -392,7 +260,7 @@ export async function search(collection, targets, { signal, models, facets = [],
 export async function recommend(collection, body, signal) {
   /** @type {Rest.Recommendations} */
   const response = await fetchJson(
-    collectionPath(collection, '/recommend?consistency=any'),
+    collectionPath(collection, `/recommend?consistency=${readConsistency()}`),
     jsonPost(body, { signal }),
   );
   return { ...response, fields: [response.field] };
@@ -412,12 +280,14 @@ export const listImages = (collection, options, signal) =>
  * Fetches one page of images with a POST request, which also accepts a filter object.
  * @param {string} collection
  * @param {object} body
+ * @param {RequestOptions} [options]
  * @returns {Promise<Rest.Images & Rest.Paged>}
  */
-export const listImagesWithPost = (collection, body) => fetchJson(collectionPath(collection, '/list'), jsonPost(body));
+export const listImagesWithPost = (collection, body, options) =>
+  fetchJson(collectionPath(collection, '/list'), jsonPost(body, options));
 
 /**
- * Counts images. Unless `linearizable` is set, the count may come from a lagging replica.
+ * Counts images. Unless `linearizable` is set, the count may come from a lagging replica during an outage.
  * @param {string} collection
  * @param {object} body
  * @param {RequestOptions & { linearizable?: boolean }} [options]
@@ -425,25 +295,6 @@ export const listImagesWithPost = (collection, body) => fetchJson(collectionPath
  */
 export const countImages = (collection, body, options) =>
   fetchJson(
-    collectionPath(collection, options?.linearizable ? '/count' : '/count?consistency=any'),
+    collectionPath(collection, options?.linearizable ? '/count' : `/count?consistency=${readConsistency()}`),
     jsonPost(body, options),
   );
-
-/**
- * Returns the most frequent values of each attribute among the images that match `filter`. Timestamps are grouped by
- * month.
- * @param {string} collection
- * @param {string[]} attributes
- * @param {number} maxValues
- */
-export async function countValues(collection, attributes, maxValues, filter = '') {
-  return (
-    (
-      await countImages(
-        collection,
-        { attributes, max_values: maxValues, period: 'month', filter: filter || undefined },
-        { noKeyPrompt: true },
-      )
-    ).attributes ?? {}
-  );
-}

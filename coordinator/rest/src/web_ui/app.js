@@ -1,50 +1,45 @@
 // The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
 //
 // A state describes one search or listing: its collection, query and filter, and its results once they have loaded.
-import { ActivityBanner } from './activities.js';
-import { getCollection, listCollections } from './api.js';
+import { showActivities } from './activities.js';
+import { keepTrying } from './api.js';
+import { catalog, fingerprint } from './catalog.js';
 import { ClusterView } from './cluster.js';
 import { coalesceCalls } from './coalesce.js';
 import { initShortcuts } from './dialogs.js';
+import { ignoreDoubleClicks } from './double_click.js';
 import { showImageError, showRequestError } from './errors.js';
+import { findFilterProblem } from './filter_text.js';
+import { fileOf } from './file_tiles.js';
 import { focusContent, restoreLostFocus } from './focus.js';
 import { Gallery } from './gallery.js';
-import { preloadThumbnails } from './grid.js';
-import {
-  checkFilterAttributes,
-  initHeader,
-  showCollectionPicker,
-  showFieldError,
-  showHeader,
-  showTextSearchError,
-} from './header.js';
+import { initHeader, showCollectionPicker, showFieldError, showHeader, showTextSearchError } from './header.js';
 import { initImageInput, openFilePicker } from './image_input.js';
 import { JobBanner } from './jobs.js';
+import { LiveQuery, dataVersion } from './live.js';
 import { showModelHint } from './model_hint.js';
 import { describeModelFallback } from './models.js';
 import { sortAttribute } from './order.js';
 import { showBrowsing, showDropPrompt, showEmptyCollection, showNotice, showQuery, showSummary } from './panel.js';
-import { MIN_GOOD_MATCH_RELEVANCE, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
-import { isOutdated, wouldInterrupt } from './refresh.js';
+import { isUnavailable, showProblems } from './problems.js';
+import { createState, fetchResults, hasQuery, isMatch } from './query.js';
+import { hitsKey, loadState, reloadState, untilUndisturbed } from './refresh.js';
 import { buildUrl, parseRoute } from './route.js';
 import { initSelectionBar } from './selection.js';
 import { initTabs, showCurrentTab } from './tabs.js';
-import { registerCollection } from './thumbnails.js';
-import { $, loadUiModule, nonNull, sleep, withViewTransition } from './ui.js';
-import { uploadImages } from './upload.js';
+import { onImageChange } from './thumbnails.js';
+import { $, loadUiModule, nonNull, showToast, withViewTransition } from './ui.js';
+import { availability, openCollection } from './url_collection.js';
 import { Viewer } from './viewer.js';
 
 const MAX_CACHED_STATES = 60;
-const MAX_RETRY_DELAY_MS = 15000;
-const REFRESH_TIMEOUT_MS = 3000;
 /** How long new results wait for their thumbnails while the user drags the crop frame. */
 const CROP_THUMBNAIL_TIMEOUT_MS = 60;
 const URL_UPDATE_DELAY_MS = 300;
-const FIRST_COLLECTION_POLL_INTERVAL_MS = 2000;
-const BACKGROUND_SEARCH_TIMEOUT_MS = 30000;
 const SLOW_SERVER_NOTICE_DELAY_MS = 1500;
-/** The number of visible images whose attribute names are offered as filter suggestions. */
-const FACET_SAMPLE_SIZE = 50;
+
+/** @type {Record<string, string>} */
+const VIEW_TITLES = { cluster: 'Status', duplicates: 'Duplicates', events: 'Alerts', labels: 'Labels', map: 'Map' };
 
 const panel = $('#panel');
 /**
@@ -52,8 +47,6 @@ const panel = $('#panel');
  * @type {Map<number | undefined, LoadedState>}
  */
 const states = new Map();
-/** @type {Rest.Collection[]} */
-let collections = [];
 /** @type {LoadedState | null} */
 let currentState = null;
 /**
@@ -64,23 +57,15 @@ let pendingState = null;
 
 const latestState = () => nonNull(pendingState ?? currentState);
 
-let navigationId = 0;
-/** @type {AbortController | null} */
-let searchController = null;
+/** Aborted when the user goes elsewhere, which cancels the navigation in progress. */
+let navigation = new AbortController();
 /**
  * The lazily loaded views, by name. Null until a view is first opened.
  * @type {Record<string, Promise<View | undefined> | null>}
  */
 const lazyViews = { duplicates: null, events: null, labels: null, map: null };
-/**
- * The images currently drawn on the map.
- * @type {Hit[]}
- */
-let mapImages = [];
 /** Whether the current results were last shown on the map, which leaves the gallery empty. */
 let areHitsOnMap = false;
-
-const findCollection = (name = currentState?.collection) => collections.find((item) => item.name === name);
 
 const gallery = new Gallery(panel, {
   open: (hit) => openHit(hit.id),
@@ -98,58 +83,65 @@ const viewer = new Viewer($('#viewer'), {
   open: openHit,
   close: closeViewer,
   step: openAdjacentHit,
-  runAction: (action, id) => runAction(action, id, viewer.image),
+  runAction: async (action, id) => {
+    if (parseRoute().view) await openView('search');
+    runAction(action, id, viewer.image);
+  },
 });
 
 const cluster = new ClusterView($('#cluster'), $('#status-link'));
 
-const jobBanner = new JobBanner($('#job'), async (name) => {
-  await refreshCollection(name);
-  if (name === currentState?.collection) showCollectionPicker(collections, name, currentState.filteredCount);
-  return findCollection(name);
-});
+const jobBanner = new JobBanner($('#job'));
 
-const activityBanner = new ActivityBanner($('#activities'), (collectionInfo) => {
-  updateCollection(collectionInfo);
-  if (!currentState || pendingState || parseRoute().view) return;
-  showCollectionPicker(collections, currentState.collection, currentState.filteredCount);
-  showModelHint(currentState, collectionInfo, activityBanner.activities);
-  refreshResults();
-});
-
-/** Reloads outdated results in the background. Errors are ignored, because the next poll tries again. */
-const refreshResults = coalesceCalls(
-  async () => {
-    const state = currentState;
-    const collectionInfo = findCollection();
-    if (!state || !collectionInfo || !isOutdated(state, collectionInfo)) return;
-    const { crop } = state;
-    const canReplace = () => state === latestState() && state.crop === crop && !wouldInterrupt(state);
-    if (!canReplace()) return;
-
-    const pendingResults = fetchResults(state, AbortSignal.timeout(BACKGROUND_SEARCH_TIMEOUT_MS));
-    const [results, stats] = await Promise.all([pendingResults, fetchStats(state, pendingResults)]);
-    if (!canReplace()) return;
-
-    const next = { ...state, ...stats, results, collectionInfo };
-    await gallery.prepare(next);
-    if (!canReplace()) return;
-    states.set(next.key, next);
-    render(next);
+/** Keeps the current results up to date while they are shown. */
+const liveResults = new LiveQuery({
+  load: async (signal) => {
+    const state = nonNull(currentState);
+    if (state.version === dataVersion()) return null;
+    await untilUndisturbed(state, signal);
+    const next = await reloadState(state, signal);
+    await gallery.prepare(next, state);
+    await untilUndisturbed(state, signal);
+    return next;
   },
-  () => {},
-);
+  onData: (next) => {
+    if (next) replaceResults(next);
+  },
+  onError: (error) => {
+    const state = nonNull(currentState);
+    if (!error || error.isRetryable) return;
+    if (error.isModelError && state.models.length) {
+      navigate(state, { historyMode: 'replace' });
+      return;
+    }
+    // The search can no longer be made, for example because its query image was deleted.
+    replaceResults({ ...state, collectionInfo: catalog.info, results: { hits: [] } });
+    showRequestError(error);
+  },
+});
 
 /**
- * Starts the search without waiting for the collection's details or the query image's preview.
- * Returns null if the query is a file, which must be decoded first.
- * @param {State} state
- * @param {AbortSignal} [signal]
+ * Cancels the navigation in progress and the reloads of the current results, and returns the signal for what follows.
  */
-function prefetch(state, signal) {
-  const results = state.collection && !state.query?.file ? fetchResults(state, signal) : null;
-  results?.catch(() => {});
-  return results;
+function beginNavigation() {
+  navigation.abort();
+  navigation = new AbortController();
+  liveResults.stop();
+  pendingState = null;
+  document.body.classList.remove('busy');
+  return navigation.signal;
+}
+
+/**
+ * Gives a state its own entry in the browser history.
+ * @param {LoadedState} state
+ * @param {'push' | 'replace'} historyMode
+ */
+function remember(state, historyMode) {
+  state.key = Math.random();
+  states.set(state.key, state);
+  if (states.size > MAX_CACHED_STATES) states.delete(states.keys().next().value);
+  history[`${historyMode}State`](historyEntry(state), '', buildUrl(state));
 }
 
 /**
@@ -160,156 +152,155 @@ function prefetch(state, signal) {
  */
 async function navigate(
   changes,
-  {
-    historyMode = history.state?.isViewerEntry ? 'replace' : 'push',
-    animateFrom = null,
-    retryDelayMs = 1000,
-    prefetched = null,
-    note = '',
-  } = {},
+  { historyMode = history.state?.isViewerEntry ? 'replace' : 'push', animateFrom = null, note = '' } = {},
 ) {
-  const next = /** @type {LoadedState} */ (createState(changes));
-  const { collection, filter, query, text } = next;
-  const thisNavigationId = ++navigationId;
-  pendingState = next;
-  searchController?.abort();
-  searchController = new AbortController();
+  const signal = beginNavigation();
+  const state = createState(changes);
+  pendingState = state;
   document.body.classList.add('busy');
 
+  /** @type {LoadedState} */
+  let next;
   try {
-    const earlyResults = prefetched ?? prefetch(next, searchController.signal);
-    // Start loading thumbnails without waiting for the other requests.
-    earlyResults?.then(
-      ({ hits }) => preloadThumbnails(hits, nonNull(collection)),
-      () => {},
-    );
-
-    const isCountLoadedAtStartup = currentState === null && findCollection(collection)?.image_count !== undefined;
-    if (collection !== currentState?.collection && !isCountLoadedAtStartup) await refreshCollection(collection);
-    // The count is unknown while a shard group has no leader. Assume that the collection is not empty in that case.
-    const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
-    next.collectionInfo = findCollection(collection);
-    next.image ??= await loadQueryImage(nonNull(collection), query);
-    const pendingResults = Number(total) === 0 ? null : (earlyResults ?? fetchResults(next, searchController.signal));
-    const [results, stats] = await Promise.all([
-      pendingResults ?? { hits: [] },
-      pendingResults && fetchStats(next, pendingResults),
-    ]);
-    if (thisNavigationId !== navigationId) return;
-    Object.assign(next, { results }, stats);
-
+    await catalog.open(state.collection ?? null);
+    signal.throwIfAborted();
+    next = await keepTrying(() => loadState(state, signal), { signal, onRetry: showLoadError });
     // Update the URL before thumbnails load, because a history update takes 30 ms while they are loading.
-    next.key = Math.random();
-    states.set(next.key, next);
-    if (states.size > MAX_CACHED_STATES) states.delete(states.keys().next().value);
-    history[`${historyMode}State`](historyEntry(next), '', buildUrl(next));
-    await gallery.prepare(next);
-  } catch (caught) {
-    const error = /** @type {CaughtError} */ (caught);
-    if (thisNavigationId !== navigationId || error.name === 'AbortError') return;
-    if (!error.isRetryable) pendingState = null;
-    // An uncalibrated model cannot tell good matches from poor ones, so repeat the search without that restriction.
-    if (error.reason === 'NOT_CALIBRATED' && next.goodMatchesOnly) {
-      return await navigate({ ...next, goodMatchesOnly: false }, { historyMode, animateFrom });
-    }
-    // The selected models cannot run this query, so repeat it with the collection's default model.
-    if (error.isModelError && next.models.length) {
-      await refreshCollection(collection);
-      if (thisNavigationId === navigationId) {
-        await navigate({ ...next, models: [] }, { historyMode, animateFrom, note: describeModelFallback(next, error) });
-      }
-      return;
-    }
-    if (error.isImageError && query?.file && !text) {
-      const imageError = `${query.name}: ${error.message}`;
-      if (currentState && hasQuery(currentState)) showImageError(imageError);
-      else await navigate({ collection, filter, imageError }, { historyMode: 'replace' });
-      return;
-    }
-    if (collection !== currentState?.collection && hasQuery(next) && error.isClientError && !error.isFilterError) {
-      await navigate({ collection, filter }, { historyMode });
-    } else if (!currentState) {
-      render({ ...createState({ collection, filter }), results: { hits: [] } });
-    }
-    if (text && error.isClientError && !error.isFilterError) {
-      showTextSearchError(findCollection(collection), text, error);
-    } else {
-      showRequestError(
-        error,
-        () => {
-          if (thisNavigationId === navigationId) {
-            navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, MAX_RETRY_DELAY_MS) });
-          }
-        },
-        retryDelayMs,
-      );
-    }
-    return;
-  } finally {
-    if (thisNavigationId === navigationId) document.body.classList.remove('busy');
+    remember(next, historyMode);
+    await keepTrying(() => gallery.prepare(next), { signal, onRetry: showLoadError });
+  } catch (error) {
+    if (signal.aborted) return;
+    beginNavigation();
+    return await recover(state, /** @type {CaughtError} */ (error), { historyMode, animateFrom });
   }
 
-  if (thisNavigationId !== navigationId) return;
+  document.body.classList.remove('busy');
   await withViewTransition(
     animateFrom?.isConnected ? animateFrom : null,
-    () => render(next),
+    () => signal.aborted || render(next),
     () => $('li:last-child img', panel) ?? $('.query-image img', panel),
   );
   if (note) showNotice(note);
 }
 
+/** @param {CaughtError} error */
+function showLoadError(error) {
+  if (!currentState) showDropPrompt(panel, { isLoading: true });
+  showRequestError(error);
+}
+
+/**
+ * Handles a search that the server has rejected: repeats it in a form that can succeed, or shows the error.
+ * @param {State} state
+ * @param {CaughtError} error
+ * @param {NavigateOptions} options
+ */
+async function recover(state, error, options) {
+  const { collection, filter, query, text } = state;
+  // An uncalibrated model cannot tell good matches from poor ones, so repeat the search without that restriction.
+  if (error.reason === 'NOT_CALIBRATED' && state.goodMatchesOnly) {
+    return navigate({ ...state, goodMatchesOnly: false }, options);
+  }
+  // The selected models cannot run this query, so repeat it with the collection's default model.
+  if (error.isModelError && state.models.length) {
+    const note = describeModelFallback({ ...state, collectionInfo: catalog.info }, error);
+    return navigate({ ...state, models: [] }, { ...options, note });
+  }
+
+  const isOtherCollection = collection !== currentState?.collection;
+  const isQueryError = error.isClientError && !error.isFilterError;
+  const imageError = error.isImageError && query?.file && !text ? `${query.name}: ${error.message}` : '';
+  if (imageError && (isOtherCollection || !hasQuery(nonNull(currentState)))) {
+    return navigate({ collection, filter, imageError }, { historyMode: 'replace' });
+  }
+
+  if (!isOtherCollection) liveResults.start();
+  else if (hasQuery(state) && isQueryError) await navigate({ collection, filter }, options);
+  else render({ ...createState({ collection, filter }), version: dataVersion(), results: { hits: [] } });
+
+  if (imageError) showImageError(imageError);
+  else if (text && isQueryError) showTextSearchError(catalog.info, text, error);
+  else showRequestError(error);
+}
+
 /** @param {State | null} state */
 const historyEntry = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
 
-/** @param {Maybe<string>} name */
-async function refreshCollection(name) {
-  const updated =
-    name && (await getCollection(name, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) }).catch(() => null));
-  if (updated) updateCollection(updated);
-}
-
-/** @param {Rest.Collection} updated */
-function updateCollection(updated) {
-  collections = collections.map((item) => (item.name === updated.name ? { ...item, ...updated } : item));
-}
-
 /** @param {LoadedState} state */
 function render(state) {
-  const { collection, filter, query, text, scroll = 0 } = state;
   currentState = state;
   pendingState = null;
   viewer.close();
-  const focused = nonNull(document.activeElement);
+  showHeader(state);
+  showTitle();
+  keepingFocus(() => {
+    showPanel(state);
+    showHits(state, state.scroll ?? 0);
+  });
+  showFieldError('filter', findFilterProblem(state));
+  // Results that were loaded just now may know of a change that the poll has not seen yet.
+  if (catalog.jobs) catalog.refresh();
+  liveResults.start();
+}
 
-  showHeader(collections, state);
-  jobBanner.track(collection);
-  activityBanner.track(collection);
-  const total = findCollection()?.image_count;
-  const isCollectionEmpty = Number(total ?? (collections.length ? 1 : 0)) === 0;
+/**
+ * Replaces the current results with newer ones, and disturbs the user as little as possible.
+ * @param {LoadedState} next
+ */
+function replaceResults(next) {
+  const previous = nonNull(currentState);
+  next.scroll = previous.scroll;
+  currentState = next;
+  if (states.has(next.key)) states.set(next.key, next);
+  const hasSameCollection = fingerprint(next.collectionInfo) === fingerprint(previous.collectionInfo);
+  const hasChanged = !hasSameCollection || hitsKey(next) !== hitsKey(previous);
+  showCollectionPicker(next);
+  if (!hasChanged && !next.results.dates) {
+    next.results = previous.results;
+    return;
+  }
+
+  keepingFocus(() => {
+    // Replacing a menu would close it.
+    if (hasChanged && !($('select:focus', panel) && next.collectionInfo?.image_count)) showPanel(next);
+    showHits(next);
+  });
+  if (hasChanged && $('#filter').value === next.filter) showFieldError('filter', findFilterProblem(next));
+}
+
+/**
+ * Runs `update`, and restores the keyboard focus if its element was replaced.
+ * @param {() => void} update
+ */
+function keepingFocus(update) {
+  const focused = nonNull(document.activeElement);
+  update();
+  if (focused.isConnected || document.activeElement !== document.body) return;
+  (document.getElementById(focused.id) ?? $('.tile-button'))?.focus({ preventScroll: true });
+}
+
+/** @param {LoadedState} state */
+function showPanel(state) {
+  const { collection, collectionInfo } = state;
+  const isCollectionEmpty = !collection || collectionInfo?.image_count === 0;
   // In an empty collection, the file picker uploads images instead of choosing one query image.
   $('#file').multiple = isCollectionEmpty;
-  const title = text || (query && `Similar to ${query.imageId ?? query.name}`);
-  document.title = title ? `${title} – Omma` : 'Omma';
-
   if (isCollectionEmpty) {
     showEmptyCollection(panel, collection);
   } else if (hasQuery(state)) {
-    showQuery(panel, state, findCollection(), { onCropChange: setCrop, refine, clear: () => newSearch() });
+    showQuery(panel, state, collectionInfo, { onCropChange: setCrop, refine, clear: () => newSearch() });
   } else {
-    showBrowsing(panel, state, findCollection(), refine);
+    showBrowsing(panel, state, refine);
   }
+}
 
-  showHits(state, scroll);
-  if (collection && filter) {
-    checkFilterAttributes(collection, filter).then(
-      (message) => {
-        if (message && state === currentState) showFieldError('filter', message);
-      },
-      () => {},
-    );
-  }
-  // Restore the keyboard focus if its element was replaced.
-  if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.tile-button'))?.focus({ preventScroll: true });
+/** Names the browser tab after the view that is shown, or after its search. */
+function showTitle() {
+  const { id } = $('main:not([hidden])');
+  const { text, query } = currentState ?? {};
+  const searchTitle = text || (query && `Similar to ${query.imageId ?? query.name}`);
+  const title = id === 'search' ? searchTitle : VIEW_TITLES[id];
+  document.title = title ? `${title} – Omma` : 'Omma';
 }
 
 /**
@@ -320,12 +311,9 @@ function showHits(state, scroll = null) {
   const { collection, query, results } = state;
   const hits = query ? results.hits.filter(({ id }) => id !== query.imageId) : results.hits;
   // Relevance is a calibrated score from 0 to 1. It is absent when browsing, or if the model is not calibrated.
-  const goodMatchCount =
-    hits[0]?.relevance == null
-      ? undefined
-      : hits.filter(({ relevance = 0 }) => relevance >= MIN_GOOD_MATCH_RELEVANCE).length;
-  if ($('#summary')) showSummary(state, hits.length, goodMatchCount, findCollection());
-  showModelHint(state, findCollection(), activityBanner.activities);
+  const goodMatchCount = hits[0]?.relevance == null ? undefined : hits.filter((hit) => isMatch(hit, results)).length;
+  if ($('#summary')) showSummary(state, hits.length, goodMatchCount, state.collectionInfo);
+  showModelHint(state, catalog.info, catalog.activities);
   areHitsOnMap = Boolean(parseRoute().mapFragment);
   if (areHitsOnMap) {
     gallery.clear(nonNull(collection));
@@ -333,9 +321,7 @@ function showHits(state, scroll = null) {
     return;
   }
 
-  const total = results.loadMore
-    ? Number((state.filter ? state.filteredCount : findCollection()?.image_count) ?? 0)
-    : 0;
+  const total = results.loadMore ? (state.filteredCount ?? state.collectionInfo?.image_count ?? 0) : 0;
   gallery.show(state, hits, {
     collection: nonNull(collection),
     captionAttribute: state.captionAttribute || sortAttribute(state),
@@ -346,39 +332,41 @@ function showHits(state, scroll = null) {
   });
 }
 
-const searchWithCrop = coalesceCalls(
-  async () => {
-    const state = nonNull(currentState);
-    const results = await fetchResults(state);
-    if (
-      !(await gallery.grid.prepare(results.hits, nonNull(state.collection), CROP_THUMBNAIL_TIMEOUT_MS)) ||
-      state !== currentState
-    )
-      return;
-    state.results = results;
+const searchWithCrop = coalesceCalls(async () => {
+  const state = nonNull(currentState);
+  const { signal } = navigation;
+  const version = dataVersion();
+  liveResults.stop();
+  try {
+    const results = await keepTrying(() => fetchResults(state, signal), { signal, onRetry: showRequestError });
+    await gallery.grid.prepare(results.hits, nonNull(state.collection), CROP_THUMBNAIL_TIMEOUT_MS);
+    signal.throwIfAborted();
+    Object.assign(state, { results, version });
     showNotice();
     showHits(state);
-  },
-  (error) => {
-    const state = currentState;
-    showRequestError(error, () => {
-      if (state === currentState) {
-        searchWithCrop();
-      }
-    });
-  },
-);
+  } finally {
+    if (!signal.aborted) liveResults.start();
+  }
+}, showRequestError);
 
 let urlUpdateTimer = 0;
 
 /** @param {Maybe<Crop>} crop */
 function setCrop(crop) {
+  if (pendingState) return;
+  // The first crop gets its own history entry, so that Back returns to the whole image.
+  if (crop && !currentState?.crop) {
+    currentState = { ...nonNull(currentState), crop };
+    remember(currentState, 'push');
+  }
+
   const state = nonNull(currentState);
-  state.crop = crop;
+  // Until the search for this crop has finished, the results are outdated.
+  Object.assign(state, { crop, version: undefined });
   searchWithCrop();
   clearTimeout(urlUpdateTimer);
   urlUpdateTimer = setTimeout(() => {
-    if (state === currentState && viewer.id === null && !parseRoute().view) {
+    if (history.state?.key === state.key && viewer.id === null && !parseRoute().view) {
       history.replaceState(history.state, '', buildUrl(state));
     }
   }, URL_UPDATE_DELAY_MS);
@@ -427,17 +415,25 @@ function runAction(action, id, animateFrom) {
  * @param {string} text
  */
 const searchText = (text) => {
-  if (!currentState) return;
-  const hasNewImages = currentState.collectionInfo?.image_count !== findCollection()?.image_count;
-  if (pendingState || text !== currentState.text || hasNewImages) newSearch({ text });
+  const isOutdated = currentState && (text !== currentState.text || currentState.version !== dataVersion());
+  if (pendingState || isOutdated) newSearch({ text });
 };
+
+/**
+ * Returns the current URL with the image `id` open in the viewer, or without an image.
+ * @param {string | null} id
+ */
+function viewerUrl(id) {
+  const { view, state } = parseRoute();
+  return view ? buildUrl(state, id, location.hash) : buildUrl(nonNull(currentState), id);
+}
 
 /** @param {string} id */
 async function openHit(id, { updateUrl = true } = {}) {
   const show = () =>
     viewer.show(id, {
-      collection: nonNull(currentState?.collection),
-      state: nonNull(currentState),
+      collection: nonNull(catalog.name),
+      state: parseRoute().view ? createState({}) : nonNull(currentState),
       neighbors: getHitWithNeighbors(id),
     });
 
@@ -446,7 +442,7 @@ async function openHit(id, { updateUrl = true } = {}) {
     history[isViewerOpen ? 'replaceState' : 'pushState'](
       { ...historyEntry(currentState), isViewerEntry: isViewerOpen ? history.state?.isViewerEntry : true },
       '',
-      buildUrl(nonNull(currentState), id),
+      viewerUrl(id),
     );
   }
   await (isViewerOpen
@@ -455,20 +451,21 @@ async function openHit(id, { updateUrl = true } = {}) {
 }
 
 /**
- * Returns the previous, the current and the next hit. A page that is not listed has the neighbors of its document.
+ * Returns the previous, the current and the next hit. A frame or page that is not listed has the neighbors of its file.
  * @param {string} id
  */
 async function getHitWithNeighbors(id) {
   const hits = await activeImageList().getHitWithNeighbors(id);
   if (hits.length) return hits;
-  const [previous, , next] = await activeImageList().getHitWithNeighbors(id.replace(/#page=\d+$/, ''));
+  const listedPart = gallery.active.hits.find((hit) => fileOf(hit.id) === fileOf(id));
+  const [previous, , next] = await activeImageList().getHitWithNeighbors(listedPart?.id ?? fileOf(id));
   return [previous, undefined, next];
 }
 
 function closeViewer() {
   // If opening the viewer added a history entry, go back. A viewer that was opened from a link has no such entry.
   if (history.state?.isViewerEntry) return history.back();
-  history.replaceState(historyEntry(currentState), '', buildUrl(nonNull(currentState)));
+  history.replaceState(historyEntry(currentState), '', viewerUrl(null));
   return restoreFromUrl();
 }
 
@@ -481,27 +478,12 @@ async function openAdjacentHit(direction) {
 }
 
 /**
- * Searches with a dropped, pasted or chosen file. If the collection is empty, uploads the files instead.
- * @param {File[]} files
+ * Starts a search from any view.
+ * @param {Partial<State>} changes
  */
-async function handleFiles(files) {
+async function searchFromAnyView(changes) {
   if (parseRoute().view) await openView('search');
-  if (!currentState) return;
-  if (!panel.classList.contains('empty')) {
-    await newSearch({ query: { file: files[0], name: files[0].name } });
-    return;
-  }
-
-  const showProgress = (/** @type {number} */ done, /** @type {number} */ total) =>
-    showNotice(`Uploading image ${done} of ${total}.`);
-  const errors = await uploadImages(
-    currentState.collection ?? 'photos',
-    collections.length > 0,
-    files,
-    showProgress,
-  ).catch((error) => [error.message]);
-  if (errors.length < files.length) await start();
-  showNotice(errors.slice(0, 3).join(' '));
+  if (pendingState ?? currentState) await newSearch(changes);
 }
 
 /**
@@ -517,36 +499,18 @@ function openView(view) {
   return restoreFromUrl();
 }
 
-function cancelSearch() {
-  navigationId += 1;
-  pendingState = null;
-  searchController?.abort();
-  document.body.classList.remove('busy');
-}
-
 /**
  * Shows the lazily loaded view `name` if the route selects it. Otherwise, deactivates that view.
  * @param {string} name
  * @param {ReturnType<typeof parseRoute>} route
  */
-async function updateLazyView(name, { view, mapFragment, subpath, state }) {
-  if ((mapFragment ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
-  // Called when the view hides duplicates or changes labels, which makes cached results and the map outdated.
-  const onChange = () => {
-    for (const cachedState of states.values()) {
-      cachedState.isStale ||= hasQuery(cachedState) || Boolean(cachedState.filter || cachedState.captionAttribute);
-    }
-    lazyViews.map?.then((map) => map?.invalidate?.());
-  };
-
+async function updateLazyView(name, { subpath, state }) {
+  if ($(`#${name}`).hidden) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
   lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadUiModule(name))
     .then(({ open }) =>
-      open($(`#${name}`), onChange, {
+      open($(`#${name}`), {
         open: openHit,
         clear: () => newSearch(),
-        onMapPointsDrawn: (points) => {
-          mapImages = points;
-        },
       }),
     )
     .catch(() => {
@@ -554,68 +518,78 @@ async function updateLazyView(name, { view, mapFragment, subpath, state }) {
       return undefined;
     });
 
-  const collection = findCollection(state.collection)?.name ?? (await defaultCollection());
-  await refreshCollection(collection);
   const lazyView = await lazyViews[name];
   if ($(`#${name}`).hidden) return;
-  if (!mapFragment) showCollectionPicker(collections, collection);
+  const collection = catalog.name ?? undefined;
   viewImageList = lazyView?.imageList;
-  lazyView?.show(collection, subpath, currentState?.collection === collection ? currentState : state);
+  lazyView?.show(collection, subpath, currentState && currentState.collection === collection ? currentState : state);
 }
 
-/** Returns the first non-empty collection among the first ten, or else the first collection. */
-async function defaultCollection() {
-  for (const { name } of collections.slice(0, 10)) {
-    await refreshCollection(name);
-    if (findCollection(name)?.image_count !== 0) return name;
-  }
-  return collections[0]?.name;
-}
+let shownAvailability = '';
 
 /**
- * Shows the state that the URL describes, from the cache if possible. `prefetched` is its search, if already started.
- * @param {NavigateOptions['prefetched']} [prefetched]
+ * Shows the `<main>` element for a route, or the reason why its collection is unavailable.
+ * @param {ReturnType<typeof parseRoute>} route
  */
-async function restoreFromUrl(prefetched) {
-  const route = parseRoute();
-  const currentView = route.view ?? (route.mapFragment ? 'map' : 'search');
-  for (const view of document.querySelectorAll('main')) view.hidden = view.id !== currentView;
-  showCurrentTab(currentView);
+function showView({ view, mapFragment }) {
+  const routeView = view ?? (mapFragment ? 'map' : 'search');
+  const shownView = isUnavailable() && view !== 'cluster' ? 'unavailable' : routeView;
+  shownAvailability = availability();
+  for (const main of document.querySelectorAll('main')) main.hidden = main.id !== shownView;
+  document.body.classList.toggle('secondary-view', !['search', 'map'].includes(shownView));
+  document.body.classList.toggle('map-view', shownView === 'map');
+  showCurrentTab(routeView);
+  showTitle();
+  showProblems();
+  cluster.show(view === 'cluster');
+}
 
-  document.body.classList.toggle('secondary-view', Boolean(route.view));
-  document.body.classList.toggle('map-view', Boolean(route.mapFragment));
-  cluster.show(route.view === 'cluster');
+/** Shows the state that the URL describes, from the cache if possible. */
+async function restoreFromUrl() {
+  const signal = beginNavigation();
+  const opening = openCollection(signal);
+  showView(parseRoute());
+  const isOpen = await opening;
+  if (signal.aborted) return;
+
+  const route = parseRoute();
+  showView(route);
+  if (!isOpen) return;
+  if (isUnavailable()) {
+    states.clear();
+    currentState = null;
+    gallery.clear('');
+    panel.replaceChildren();
+  }
   for (const name in lazyViews) updateLazyView(name, route);
-  if (route.view) {
-    viewer.close();
-    return cancelSearch();
+  if (route.view || isUnavailable()) {
+    // Of these views, only the alerts open images.
+    if (route.openImageId === null || $('#events').hidden) viewer.close();
+    else openHit(route.openImageId, { updateUrl: false });
+    return showCollectionPicker();
   }
 
   const state = states.get(history.state?.key);
   const openImageId = viewer.id;
-  if (!state) {
+  if (!state || (state.collection ?? null) !== catalog.name) {
     const wasUpload = history.state?.upload;
-    const requestedCollection = route.state.collection;
-    const collection = findCollection(requestedCollection)?.name ?? (await defaultCollection()) ?? null;
-    await navigate(
-      { ...route.state, collection },
-      { historyMode: 'replace', prefetched: collection === requestedCollection ? prefetched : null },
-    );
-    if (requestedCollection && requestedCollection !== collection) {
-      showNotice(`The collection ${requestedCollection} does not exist.`);
-    }
+    await navigate({ ...route.state, collection: catalog.name }, { historyMode: 'replace' });
+    if (pendingState || parseRoute().view) return;
     if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
-  } else if (state.isStale) {
-    await navigate({ ...state, isStale: false }, { historyMode: 'replace' });
+    // Let the Tab key start below the header. Typing still goes to the search box.
+    if (document.activeElement === document.body) $('#search').focus({ preventScroll: true });
   } else if (state !== currentState || areHitsOnMap !== Boolean(route.mapFragment)) {
-    cancelSearch();
     await gallery.prepare(state).catch(() => {});
+    if (signal.aborted) return;
     render(state);
-  } else if (route.openImageId === null) {
-    showCollectionPicker(collections, state.collection, state.filteredCount);
+  } else if (route.openImageId !== null) {
+    liveResults.start();
+  } else {
+    showCollectionPicker(state);
     const close = () => {
       viewer.close();
       scrollTo({ top: nonNull(currentState).scroll ?? 0, behavior: 'instant' });
+      if (!signal.aborted) liveResults.start();
       if (openImageId === null) return;
       activeImageList().focus(openImageId);
       restoreLostFocus();
@@ -631,45 +605,46 @@ async function restoreFromUrl(prefetched) {
   }
 }
 
-async function start() {
+catalog.subscribe(() => {
+  showProblems();
+  showActivities($('#activities'), catalog.activities);
+  jobBanner.show(catalog);
+  if (availability() !== shownAvailability) {
+    // The user may have just chosen the collection that turns out to be unavailable.
+    const isOtherCollection = pendingState && pendingState.collection !== parseRoute().state.collection;
+    if (isOtherCollection && isUnavailable()) history.pushState(null, '', buildUrl(nonNull(pendingState)));
+    restoreFromUrl();
+  } else if (!pendingState && (currentState || $('#search').hidden)) {
+    const state = parseRoute().view ? null : currentState;
+    showCollectionPicker(state);
+    if (state) showModelHint(state, catalog.info, catalog.activities);
+  }
+});
+
+onImageChange(({ id, content }, hasNewContent) => {
+  // A video would restart, and its details are not worth that.
+  if (id !== viewer.id || (viewer.player && !hasNewContent)) return;
+  if (content) {
+    openHit(id, { updateUrl: false });
+  } else {
+    showToast(`${id} is no longer in the collection.`);
+    closeViewer();
+  }
+});
+
+function start() {
   const slowServerTimer = setInterval(() => {
     // Waiting for the user to enter an API key does not mean that the server is slow.
-    if (currentState || $('#key').open) return;
+    if ($('#key').open) return;
     clearInterval(slowServerTimer);
+    if (panel.firstChild) return;
     showDropPrompt(panel, { isLoading: true });
     showNotice('The server is taking a long time to respond.');
   }, SLOW_SERVER_NOTICE_DELAY_MS);
 
-  const route = parseRoute();
-  const prefetched = route.view ? null : prefetch(createState(route.state));
-  // The status view must also open during an outage, when the collections cannot be listed.
-  if (route.view === 'cluster' && !cluster.isVisible) await restoreFromUrl();
-  try {
-    collections = await listCollections();
-    collections.forEach(registerCollection);
-  } catch (error) {
-    clearInterval(slowServerTimer);
-    if (!currentState) showDropPrompt(panel, {});
-    showRequestError(/** @type {CaughtError} */ (error), start);
-    return;
-  }
-
-  currentState = null;
   history.replaceState({ ...history.state, key: undefined }, '');
-  await restoreFromUrl(prefetched);
-  clearInterval(slowServerTimer);
-  // Let the Tab key start below the header. Typing still goes to the search box.
-  if (document.activeElement === document.body) $('#search').focus({ preventScroll: true });
-  if (!collections.length) waitForFirstCollection();
-}
-
-/** Restarts the UI when the server, which has no collections, gets one. */
-async function waitForFirstCollection() {
-  while (!collections.length) {
-    await sleep(FIRST_COLLECTION_POLL_INTERVAL_MS);
-    const found = document.hidden ? [] : await listCollections().catch(() => []);
-    if (found.length && !collections.length) return start();
-  }
+  restoreFromUrl();
+  catalog.start();
 }
 
 $('#script-warning').remove();
@@ -696,34 +671,29 @@ $('#choose').addEventListener('click', openFilePicker);
 
 initHeader({
   selectCollection: (collection) => {
-    if (parseRoute().view) return location.assign(`${buildUrl(createState({ collection }))}#/${parseRoute().view}`);
+    const { view } = parseRoute();
+    if (view || !(pendingState ?? currentState)) {
+      history.pushState(null, '', buildUrl(createState({ collection }), null, view && `#/${view}`));
+      return restoreFromUrl();
+    }
     const { query, image, crop, text, goodMatchesOnly, hideDuplicates } = latestState();
     return navigate({ collection, text, goodMatchesOnly, hideDuplicates, ...(query?.file && { query, image, crop }) });
   },
   searchText,
-  setFilter: (filter) => currentState && (pendingState || filter !== currentState.filter) && refine({ filter }),
+  setFilter: (filter) => (pendingState || (currentState && filter !== currentState.filter)) && refine({ filter }),
   setCaption: (captionAttribute) => refine({ captionAttribute }, { historyMode: 'replace' }),
-  getFacetContext: () => ({
-    collectionInfo: findCollection(),
-    state: currentState,
-    ids: (parseRoute().mapFragment ? mapImages : gallery.active.hits).slice(0, FACET_SAMPLE_SIZE).map(({ id }) => id),
-  }),
+  getState: () => currentState,
 });
 
 initSelectionBar({
-  search: async (ids) => {
-    if (parseRoute().view) await openView('search');
-    newSearch(
+  search: (ids) =>
+    searchFromAnyView(
       ids.length > 1 ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } },
-    );
-  },
-  onChange: () => {
-    for (const state of states.values()) state.isStale = true;
-    lazyViews.map?.then((map) => map?.invalidate?.());
-    if (currentState && !parseRoute().view) restoreFromUrl();
-  },
+    ),
+  showsWholeFiles: () => !$('#search').hidden && Boolean(currentState?.results.hasWholeFiles),
 });
 
-initImageInput(handleFiles);
+initImageInput((file) => searchFromAnyView({ query: { file, name: file.name } }));
+ignoreDoubleClicks();
 initShortcuts();
 start();

@@ -3,8 +3,10 @@
 // A group is a Raft group: either a shard group, which stores images, or the metadata group. Images are assigned to
 // shard groups by hash slot.
 import { getClusterStatus, listJobs, listMoves } from './api.js';
+import { POLL_TIMEOUT_MS } from './catalog.js';
 import { groupName, requestStats, shortNames, summarizeHealth } from './health.js';
 import { JobList } from './jobs.js';
+import { LiveQuery } from './live.js';
 import {
   $,
   compact,
@@ -185,7 +187,8 @@ function moveRow(move, names) {
     'li',
     {},
     el('b', {}, title),
-    `${from} → ${to}`,
+    // If the replication factor changes, a replica has no source or no target.
+    from && to ? `${from} → ${to}` : from ? `removing from ${from}` : `adding to ${to}`,
     el('small', {}, `${move.phase}, ${formatNumber(move.done)} of ${pluralize(move.total, 'image')}`),
     el('progress', { max: move.total || 1, value: move.done, 'aria-label': title }),
   );
@@ -198,7 +201,7 @@ function moveRow(move, names) {
  * @param {ReturnType<typeof requestStats>} requests
  */
 function renderDetails(status, names, { moves = [], slot_moves: slotMoves = [] }, requests) {
-  const { nodes = [], groups = [] } = status;
+  const { nodes = [], groups = [], read_replicas: readReplicas = [] } = status;
 
   /** @param {string | undefined} text */
   const headerCell = (text, className = '') => el('th', { scope: 'col', className }, text);
@@ -224,6 +227,9 @@ function renderDetails(status, names, { moves = [], slot_moves: slotMoves = [] }
       {},
       el('h2', {}, 'Nodes'),
       el('ul', { className: 'nodes' }, ...nodes.map((node) => nodeRow(node, names.get(node.node_id), status))),
+      readReplicas.length > 0 && el('h2', {}, 'Read replicas'),
+      readReplicas.length > 0 &&
+        el('ul', { className: 'nodes' }, ...readReplicas.map((node) => nodeRow(node, node.address, status))),
       activeMoves.length > 0 && el('h2', {}, 'Moves in progress'),
       el('ul', { className: 'nodes' }, ...activeMoves.map((move) => moveRow(move, names))),
       status.version && el('p', { className: 'legend' }, `Version ${status.version}`),
@@ -282,46 +288,37 @@ export class ClusterView {
     this.title = el('h1');
     this.text = el('div');
     this.details = el('div');
-    this.jobs = new JobList(() => this.#poll());
+    this.jobs = new JobList();
     root.append(el('div', { role: 'status' }, this.title, this.text), this.details, this.jobs.root);
-    document.addEventListener('visibilitychange', () => {
-      if (!document.hidden) {
-        this.#poll();
-      }
-    });
+    setTimeout(() => this.isVisible || this.#poll.start(), INITIAL_DELAY_MS);
   }
+
+  #poll = new LiveQuery({
+    load: (signal) => {
+      const detailOptions = { signal, timeoutMs: DETAILS_TIMEOUT_MS, retryForMs: 0 };
+      return Promise.all([
+        getClusterStatus({ signal, timeoutMs: POLL_TIMEOUT_MS }),
+        this.isVisible ? listMoves(detailOptions).catch(() => undefined) : undefined,
+        this.isVisible ? listJobs(null, detailOptions).catch(() => null) : null,
+      ]);
+    },
+    intervalMs: () => {
+      if (this.link.hidden) return Infinity;
+      return this.isVisible ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS;
+    },
+    onData: ([status, moves, jobs]) => this.#render(status, moves, jobs),
+    onError: (error) => error && this.#showError(error),
+  });
 
   /** @param {boolean} isVisible */
   show(isVisible) {
+    const isOpening = isVisible && !this.isVisible;
     this.isVisible = isVisible;
-    if (isVisible) {
-      document.title = 'Cluster – Omma';
-      scrollTo({ top: 0, behavior: 'instant' });
-    }
-    if (isVisible || this.history.length) this.#poll();
-    else this.timer ??= setTimeout(() => this.#poll(), INITIAL_DELAY_MS);
-  }
-
-  async #poll() {
-    clearTimeout(this.timer);
-    this.controller?.abort();
-    const controller = new AbortController();
-    this.controller = controller;
-    try {
-      const options = { signal: controller.signal, noKeyPrompt: !this.isVisible };
-      const signal = AbortSignal.timeout(DETAILS_TIMEOUT_MS);
-      const movesRequest = this.isVisible ? listMoves({ signal }).catch(() => undefined) : undefined;
-      const jobsRequest = this.isVisible ? listJobs(null, { signal }).catch(() => null) : null;
-      const [status, moves, jobs] = await Promise.all([getClusterStatus(options), movesRequest, jobsRequest]);
-      if (controller.signal.aborted) return;
-      this.#render(status, moves, jobs);
-    } catch (error) {
-      if (controller.signal.aborted) return;
-      this.#showError(/** @type {CaughtError} */ (error));
-    }
-    if (!document.hidden && !this.link.hidden) {
-      this.timer = setTimeout(() => this.#poll(), this.isVisible ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
-    }
+    if (!isOpening) return;
+    scrollTo({ top: 0, behavior: 'instant' });
+    // The last status may be half a minute old.
+    this.#showSummary({ title: 'Checking the server…', lines: [], isHealthy: true });
+    this.#poll.start();
   }
 
   /**
@@ -379,12 +376,13 @@ export class ClusterView {
     if (error.isRetryable) {
       this.#showSummary({
         title: 'The server is not responding',
-        lines: ['Retrying every two seconds. The details below may be out of date.'],
+        lines: ['Trying again. The details below may be out of date.'],
         isHealthy: false,
       });
     } else {
       this.#showSummary({ title: 'Status unavailable', lines: [error.message], isHealthy: false });
     }
     $('span', this.link).textContent = 'Status';
+    this.link.title = error.message;
   }
 }

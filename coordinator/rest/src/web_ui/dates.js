@@ -27,7 +27,7 @@ export const periodName = (time, unit) =>
  * @param {number} time
  * @param {PeriodUnit} unit
  */
-export function nextPeriodStart(time, unit) {
+function nextPeriodStart(time, unit) {
   const date = new Date(time);
   if (unit === 'day') return time + 24 * 60 * 60 * 1000;
   return date.setUTCMonth(date.getUTCMonth() + (unit === 'year' ? 12 : 1));

@@ -1,24 +1,65 @@
 // The API key dialog, the server setup dialog, and global keyboard shortcuts.
 import { auth } from './api.js';
+import { invalidateAll } from './live.js';
 import { $, copyToClipboard, eventTarget } from './ui.js';
 
 const HTTP_MISDIRECTED_REQUEST = 421;
 
-/** Prompts for an API key. Resolves to null if the user cancels. */
-auth.promptForKey = (wasRejected) =>
-  new Promise((resolve) => {
-    const dialog = $('#key');
-    const field = $('#key-field');
-    $('#key-text').textContent = wasRejected
-      ? 'That key was not accepted. Please try another.'
-      : 'The key is stored until you close this tab.';
-    field.value = '';
-    dialog.returnValue = '';
-    $('#key-cancel').onclick = () => dialog.close();
-    dialog.onclose = () => resolve(dialog.returnValue === 'ok' ? field.value.trim() : null);
-    dialog.showModal();
-    field.focus();
+/**
+ * Shows the dialog for the API key. Resolves to the new key, to null to forget the key, or to undefined to keep it.
+ * @param {string} title
+ * @param {string} text
+ * @param {{ canForget?: boolean }} options
+ * @returns {Promise<Maybe<string>>}
+ */
+function askForKey(title, text, { canForget = false } = {}) {
+  const dialog = $('#key');
+  const field = $('#key-field');
+  $('#key-title').textContent = title;
+  $('#key-text').textContent = text;
+  field.value = '';
+  dialog.returnValue = '';
+  Object.assign($('#key-forget'), { hidden: !canForget, onclick: () => dialog.close('forget') });
+  $('#key-cancel').onclick = () => dialog.close();
+  if (!dialog.open) dialog.showModal();
+  field.focus();
+  return new Promise((resolve) => {
+    const onClose = () => resolve({ ok: field.value.trim(), forget: null }[dialog.returnValue]);
+    dialog.addEventListener('close', onClose, { once: true });
   });
+}
+
+const STORAGE_NOTE = 'The key is stored until you close this tab.';
+
+auth.promptForKey = async (wasRejected) =>
+  (await askForKey(
+    'API key required',
+    wasRejected ? 'That key was not accepted. Please try another.' : STORAGE_NOTE,
+  )) ?? null;
+
+const showKeyButton = () => {
+  $('#change-key').hidden = auth.key === null;
+};
+
+auth.onKeyChange = () => {
+  showKeyButton();
+  invalidateAll();
+};
+
+/**
+ * Lets the user replace or forget the API key. The page is reloaded, so that nothing remains of the previous key's
+ * data.
+ */
+export async function changeKey() {
+  const hasKey = auth.key !== null;
+  const key = await askForKey(hasKey ? 'Change the API key' : 'API key required', STORAGE_NOTE, { canForget: hasKey });
+  if (key === undefined) return;
+  auth.key = key;
+  location.reload();
+}
+
+$('#change-key').onclick = changeKey;
+showKeyButton();
 
 /** Explains which server flag or proxy setting is missing. */
 auth.showOriginError = ({ status, message }) => {
@@ -48,7 +89,7 @@ auth.showOriginError = ({ status, message }) => {
   if (!dialog.open) dialog.showModal();
 };
 
-/** Installs the global shortcuts. Typing a letter anywhere starts a search, so letters cannot be shortcuts. */
+/** Installs the global shortcuts. Typing anywhere starts a search, so letters and digits cannot be shortcuts. */
 export function initShortcuts() {
   addEventListener('keydown', (event) => {
     if (
@@ -61,10 +102,10 @@ export function initShortcuts() {
       return;
     }
     if (event.key === '?') $('#shortcuts').showModal();
-    if (!/^[\p{L}/]$/u.test(event.key)) return;
+    if (!/^[\p{L}\p{N}"#/]$/u.test(event.key)) return;
     $('#text').focus();
     $('#text').select();
-    // Letters are passed on to the field; the slash only moves the focus.
+    // Other characters are passed on to the field; the slash only moves the focus.
     if (event.key === '/') event.preventDefault();
   });
 }

@@ -1,5 +1,5 @@
 // Saves files to the user's device. They are fetched first, because a link cannot send the API key.
-import { imagePath, request } from './api.js';
+import { fetchFile, imagePath } from './api.js';
 import { el, showToast } from './ui.js';
 
 const OBJECT_URL_LIFETIME_MS = 60000;
@@ -20,9 +20,9 @@ export function saveFile(blob, name) {
  * @param {string} id
  */
 export async function downloadOriginal(collection, id) {
-  const response = await request(imagePath(collection, id, '/download'));
-  const [, encodedName] = response.headers.get('content-disposition')?.split("filename*=UTF-8''") ?? [];
-  saveFile(await response.blob(), encodedName ? decodeURIComponent(encodedName) : id);
+  const { blob, headers } = await fetchFile(imagePath(collection, id, '/download'));
+  const [, encodedName] = headers.get('content-disposition')?.split("filename*=UTF-8''") ?? [];
+  saveFile(blob, encodedName ? decodeURIComponent(encodedName) : id);
 }
 
 /**
@@ -31,9 +31,9 @@ export async function downloadOriginal(collection, id) {
  * @param {string} id
  */
 export async function downloadThumbnail(collection, id) {
-  const response = await request(imagePath(collection, id, '/thumbnail'));
+  const { blob } = await fetchFile(imagePath(collection, id, '/thumbnail'));
   const stem = id.slice(id.lastIndexOf('/') + 1).replace(/\.[a-z]\w*$/i, '');
-  saveFile(await response.blob(), `${stem}-thumbnail.jpg`);
+  saveFile(blob, `${stem}-thumbnail.jpg`);
 }
 
 /**

@@ -4,10 +4,10 @@
 // - The kept copy is the best image, which the user is advised to keep.
 // - The representative is the first image. The `relation` of every other image compares it with the representative.
 //   For example, `relation.is_whole` marks an uncropped image from which the representative was cropped.
-import { buildKeepDecision, findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
+import { buildKeepDecision, findKeptCopy, getRelation, isDecided, isHidden, memberName } from './duplicate_group.js';
 import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
 import { parseFrameId } from './moments.js';
-import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
+import { $, el, formatNumber, formatValue, nonNull, pluralize, sleep } from './ui.js';
 
 /** @typedef {HTMLLIElement & { image: Rest.Duplicate, ready?: Promise<void> }} Card */
 /** @typedef {(image: Rest.Duplicate) => void} OnSelect */
@@ -71,7 +71,8 @@ export function formatBytes(bytes) {
  * Explains why a duplicate needs review. Returns undefined if its listed differences already explain it.
  * @param {Rest.Duplicate} image
  */
-function describeReviewReason({ id, review_reason: reason, extras }) {
+function describeReviewReason({ id, review_reason: reason, reason: keepReason, extras }) {
+  if (reason === 'ambiguous' && keepReason === 'more_pixels') return 'It is smaller, but may be the original.';
   // `extras` lists what this image has and the kept copy lacks.
   if (extras?.length === 1 && extras[0] === 'pixels') return 'Its higher resolution may hold more detail.';
   if (reason === 'extra_data') {
@@ -100,6 +101,16 @@ function describeKeepReason({ images }) {
 }
 
 /**
+ * @param {Rest.Duplicate} image
+ * @param {Rest.Relation} relation
+ */
+function describeKind(image, { kind, is_whole: isWhole }) {
+  // A video or document is a part of another if the collection lacks some of its frames or pages.
+  if (image.file_id && kind === 'part_of') return isWhole ? 'Complete' : 'Incomplete';
+  return isWhole ? 'Uncropped' : KIND_LABELS[kind];
+}
+
+/**
  * Describes how an image relates to the kept copy, such as "Same image: mirrored, 25 % of the pixels".
  * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
@@ -107,7 +118,8 @@ function describeKeepReason({ images }) {
 export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
   const relation = getRelation(group, image, keptCopy);
   if (!relation) return describeKeepReason(group);
-  if (image.identical_to) return `Identical to ${fileName(image.identical_to)}`;
+  const twin = group.images.find(({ id }) => id === image.identical_to);
+  if (twin) return `Identical to ${fileName(memberName(twin))}`;
 
   const [representative] = group.images;
   const other = image === representative ? keptCopy : representative;
@@ -121,9 +133,11 @@ export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
     pixelRatio < 0.95 && `${Math.max(1, Math.round(pixelRatio * 100))}\u00a0% of the pixels`,
     pixelRatio > 1.05 && 'higher resolution',
   ].filter(Boolean);
-  const kind = relation.is_whole ? 'Uncropped' : KIND_LABELS[relation.kind];
+  const kind = describeKind(image, relation);
   const comparisonNote =
-    other !== keptCopy && keptCopy.relation?.kind !== 'identical' ? ` (compared with ${fileName(other.id)})` : '';
+    other !== keptCopy && keptCopy.relation?.kind !== 'identical'
+      ? ` (compared with ${fileName(memberName(other))})`
+      : '';
   return `${kind}${differences.length ? `: ${differences.join(', ')}` : ''}${comparisonNote}`;
 }
 
@@ -134,12 +148,17 @@ export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
  */
 function renderMetadata(image, keptCopy) {
   /** @param {Rest.Duplicate} image */
-  const formatMetadata = ({ file_attributes: { width, height, bytes, format, taken, camera } = {} }) => [
+  const formatMetadata = ({
+    id,
+    file_id: fileId,
+    file_attributes: { width, height, bytes, format, taken, camera, pages },
+  }) => [
     width && height && `${formatNumber(width)} × ${formatNumber(height)}`,
     bytes && formatBytes(bytes),
-    format,
+    fileId && parseFrameId(id) ? 'Video' : format,
     taken && formatValue(taken),
     camera,
+    fileId && pages && !parseFrameId(id) && pluralize(pages, 'page'),
   ];
 
   const values = formatMetadata(image);
@@ -207,16 +226,16 @@ function cropOutlines({ images }, image, keptCopy) {
  * @param {DuplicateGroup} group
  * @param {Rest.Duplicate} image
  * @param {Rest.Duplicate} keptCopy
- * @param {OnSelect} [onSelect]
+ * @param {OnSelect} onSelect
  */
 function renderCard(collection, group, image, keptCopy, onSelect) {
-  const { id } = image;
+  const name = memberName(image);
   const status = statusLabel(image);
   const description = describeRelation(group, image, keptCopy);
   const button = el('button', {
     className: 'card-image',
-    'aria-label': `${id}. ${status}. ${description}`,
-    onclick: () => onSelect?.(image),
+    'aria-label': `${name}. ${status}. ${description}`,
+    onclick: () => onSelect(image),
   });
   const root = /** @type {Card} */ (
     el(
@@ -232,9 +251,9 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
           : []),
         el(
           'p',
-          { className: 'file', title: id },
-          el('span', {}, id.slice(0, -fileName(id).length)),
-          el('bdi', {}, fileName(id)),
+          { className: 'file', title: name },
+          el('span', {}, name.slice(0, -fileName(name).length)),
+          el('bdi', {}, fileName(name)),
         ),
         renderMetadata(image, keptCopy),
       ),
@@ -242,7 +261,7 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
   );
 
   root.image = image;
-  root.ready = loadPreview(collection, id).then((preview) => {
+  root.ready = loadPreview(collection, image.id).then((preview) => {
     if (!preview) return button.append('No thumbnail');
     const { aspectRatio } = preview;
     root.style.setProperty(
@@ -266,7 +285,7 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
  * @param {string} collection
  * @param {DuplicateGroup} group
  * @param {Rest.DuplicateKind} kind
- * @param {OnSelect} [onSelect]
+ * @param {OnSelect} onSelect
  */
 export async function renderCards(collection, group, kind, onSelect) {
   const keptCopy = findKeptCopy(group);
@@ -277,17 +296,14 @@ export async function renderCards(collection, group, kind, onSelect) {
     return getRelation(group, image, keptCopy)?.kind === kind ? 1 : 2;
   };
   // Preserve the order when a decision changes the kept copy.
-  group.order ??= group.images.toSorted((a, b) => rank(a) - rank(b)).map(({ id }) => id);
+  const ranked = group.images.toSorted((a, b) => rank(a) - rank(b)).map(({ id }) => id);
+  group.order = [...new Set([...(group.order ?? []), ...ranked])];
   const byId = new Map(group.images.map((image) => [image.id, image]));
   const cards = group.order
     .filter((id) => byId.has(id))
     .map((id) => renderCard(collection, group, nonNull(byId.get(id)), keptCopy, onSelect));
-  await Promise.race([
-    Promise.all(cards.slice(0, MAX_THUMBNAILS_TO_AWAIT).map(({ ready }) => ready)),
-    new Promise((resolve) => {
-      setTimeout(resolve, THUMBNAIL_TIMEOUT_MS);
-    }),
-  ]);
+  const thumbnails = Promise.all(cards.slice(0, MAX_THUMBNAILS_TO_AWAIT).map(({ ready }) => ready));
+  await Promise.race([thumbnails, sleep(THUMBNAIL_TIMEOUT_MS)]);
 
   return el(
     'ul',

@@ -4,7 +4,8 @@
 // results.
 import { formatBytes } from './duplicate_cards.js';
 import { isHidden } from './duplicate_group.js';
-import { fetchDuplicates } from './duplicate_list.js';
+import { groupPages } from './duplicate_list.js';
+import { LiveQuery } from './live.js';
 import { cliCommand } from './panel.js';
 import { $, el, pluralize } from './ui.js';
 
@@ -15,32 +16,51 @@ class FileTotals {
   bytes = 0;
 
   /**
-   * Adds an image's file. Videos and multi-page documents are counted once, by their first frame or page.
+   * Adds an image's file. A video or document is counted once.
    * @param {Rest.Duplicate} image
    */
-  add({ id, file_attributes: { bytes, page, missing } }) {
-    if (this.ids.has(id) || missing || Number(page) > 1) return;
-    this.ids.add(id);
+  add({ id, file_id: fileId, file_attributes: { bytes, page, missing } }) {
+    if (this.ids.has(fileId || id) || missing || (!fileId && Number(page) > 1)) return;
+    this.ids.add(fileId || id);
     this.bytes += Number(bytes ?? 0);
   }
 }
 
+/**
+ * Totals all duplicate groups. `includesEdits` says that some hidden files are not redundant.
+ * @param {string} collection
+ * @param {AbortSignal} signal
+ */
+async function loadTotals(collection, signal) {
+  const totals = { redundant: new FileTotals(), hidden: new FileTotals(), includesEdits: false };
+  // Similar shots (different photos of one scene) are not listed by default, so they need a second listing.
+  for (const kind of /** @type {const} */ ([undefined, 'similar_shot'])) {
+    for await (const groups of groupPages(collection, kind, signal)) {
+      for (const image of groups.flatMap(({ images }) => images)) {
+        if (image.verdict === 'redundant') totals.redundant.add(image);
+        if (isHidden(image)) totals.hidden.add(image);
+        totals.includesEdits ||= isHidden(image) && image.verdict !== 'redundant';
+      }
+    }
+  }
+  return totals;
+}
+
 export class CleanupDialog {
-  /** Incremented to invalidate asynchronous work that is still in progress. */
-  generation = 0;
+  collection = '';
   body = el('div', { 'aria-live': 'polite' });
+  live = new LiveQuery({
+    load: (signal) => loadTotals(this.collection, signal),
+    onData: (totals) => this.#render(totals),
+    onError: (error) => {
+      if (error) this.body.replaceChildren(el('p', {}, error.message));
+    },
+  });
 
   /** @type {HTMLDialogElement} */
   root = el(
     'dialog',
-    {
-      id: 'cleanup',
-      className: 'small',
-      'aria-labelledby': 'cleanup-title',
-      onclose: () => {
-        this.generation += 1;
-      },
-    },
+    { id: 'cleanup', className: 'small', 'aria-labelledby': 'cleanup-title', onclose: () => this.live.stop() },
     el('h2', { id: 'cleanup-title' }, 'Free up space'),
     el(
       'p',
@@ -52,42 +72,23 @@ export class CleanupDialog {
     el('p', { className: 'actions' }, el('button', { className: 'plain', onclick: () => this.root.close() }, 'Close')),
   );
 
-  /**
-   * Opens the dialog and totals all duplicate groups. Stops early if the dialog is closed.
-   * @param {string} collection
-   */
-  async show(collection) {
-    const generation = ++this.generation;
-    const redundant = new FileTotals();
-    const hidden = new FileTotals();
-    const command = cliCommand('duplicates clean -c', collection);
-    let hiddenNonRedundantCount = 0;
+  /** @param {string} collection */
+  show(collection) {
+    this.collection = collection;
     this.body.replaceChildren(el('p', {}, 'Counting…'));
     this.root.showModal();
+    this.live.start();
+  }
 
-    // Similar shots (different photos of one scene) are not listed by default, so they need a second listing.
-    for (const kindFilter of /** @type {Params[]} */ ([{}, { kind: 'similar_shot' }])) {
-      for (let token = '', hasMore = true; hasMore; hasMore = Boolean(token)) {
-        const page = await fetchDuplicates(collection, { ...kindFilter, page_size: 200, page_token: token });
-        if (generation !== this.generation) return;
-        for (const image of page.groups.flatMap(({ images }) => images)) {
-          if (image.verdict === 'redundant') redundant.add(image);
-          if (isHidden(image)) hidden.add(image);
-          if (isHidden(image) && image.verdict !== 'redundant') hiddenNonRedundantCount += 1;
-        }
-        token = page.next_page_token;
-      }
-    }
-
-    this.body.replaceChildren(
+  /** @param {Awaited<ReturnType<typeof loadTotals>>} totals */
+  #render({ redundant, hidden, includesEdits }) {
+    const command = cliCommand('duplicates clean -c', this.collection);
+    const options = [
       this.#renderOption(redundant, pluralize(redundant.ids.size, 'duplicate'), command),
-      this.#renderOption(
-        hidden,
-        pluralize(hidden.ids.size, 'hidden image'),
-        `${command} --hidden`,
-        hiddenNonRedundantCount > 0,
-      ),
-    );
+      this.#renderOption(hidden, pluralize(hidden.ids.size, 'hidden image'), `${command} --hidden`, includesEdits),
+    ];
+    if (options.every((option, i) => option.isEqualNode(this.body.children[i] ?? null))) return;
+    this.body.replaceChildren(...options);
     $('button', this.body)?.focus();
   }
 

@@ -1,6 +1,7 @@
 // A dialog that overlays two aligned duplicates. Switching between them reveals their differences.
 import { describeRelation, keepButtonLabel, statusLabel } from './duplicate_cards.js';
-import { FULL_IMAGE, corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
+import { memberName } from './duplicate_group.js';
+import { corners, FULL_IMAGE, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
 import { shortcutButton } from './shortcut_button.js';
 import { announce, el, nonNull, setText, showToast } from './ui.js';
 
@@ -9,7 +10,7 @@ export class CompareDialog {
   group;
   /** @type {Rest.Duplicate[]} */
   pair = [];
-  /** @type {{ src: string, aspectRatio: number, original: string | null }[]} */
+  /** @type {import('./duplicate_image.js').Preview[]} */
   previews = [];
   /** @type {SVGElement[]} */
   layers = [];
@@ -33,6 +34,8 @@ export class CompareDialog {
     };
     Object.assign(this.shortcuts, { arrowleft: this.shortcuts.f, arrowright: this.shortcuts.f });
     this.keepButton = shortcutButton('K', 'Keep', this.shortcuts.k);
+    const toggleButton = shortcutButton('F', 'Show other', this.shortcuts.f, 'key primary');
+    toggleButton.dataset.repeatable = 'true';
     this.root = el(
       'dialog',
       { id: 'compare', 'aria-labelledby': 'compare-name' },
@@ -44,7 +47,7 @@ export class CompareDialog {
         el(
           'p',
           { className: 'actions' },
-          shortcutButton('F', 'Show other', this.shortcuts.f, 'key primary'),
+          toggleButton,
           shortcutButton('A', 'Change reference', this.shortcuts.a),
           this.keepButton,
         ),
@@ -128,7 +131,7 @@ export class CompareDialog {
     for (const [i, layer] of this.layers.entries()) {
       layer.setAttribute('visibility', i === this.visibleIndex ? 'visible' : 'hidden');
     }
-    setText(this.name, image.id);
+    setText(this.name, memberName(image));
     setText(this.keepButton.children[1], keepButtonLabel(nonNull(this.group), image));
     this.description.className = `verdict ${image.keep ? 'kept' : ''}`;
     this.description.replaceChildren(
@@ -136,6 +139,6 @@ export class CompareDialog {
       ' ',
       describeRelation(nonNull(this.group), image),
     );
-    announce(image.id);
+    announce(memberName(image));
   }
 }

@@ -10,6 +10,12 @@
 // user should check, because deleting it might lose something.
 import { nonNull } from './ui.js';
 
+/**
+ * Returns the ID of an image, or of the whole video or document that it stands for.
+ * @param {Rest.Duplicate} image
+ */
+export const memberName = ({ id, file_id: fileId }) => fileId || id;
+
 /** @param {Rest.Duplicate} image */
 export const isHidden = ({ decision }) => decision === 'hidden';
 
@@ -150,12 +156,11 @@ export function applyDecision(images, { keep = [], hide = [], not_duplicates: [n
 
 /**
  * Builds the request that reverts a decision. `images` is the group's state before that decision.
- * In the request, `reset` clears all decisions about an image, and `unhide` clears a decision to keep or to hide it.
+ * In the request, `unhide` clears a decision to keep or to hide an image.
  * @param {Rest.Duplicate[]} images
  * @param {UserDecision} decision
  */
-export function buildUndoDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
-  if (notDuplicates) return { reset: notDuplicates.ids };
+export function buildUndoDecision(images, { keep = [], hide = [] }) {
   const affected = images.filter(({ id }) => keep.includes(id) || hide.includes(id));
   return {
     keep: ids(affected.filter(({ decision }) => decision === 'kept')),

@@ -2,7 +2,10 @@
 // `matrix()`. Coordinates are fractions of an image's width and height.
 //
 // The server provides each image's transform to the representative, which is the first image of its duplicate group.
+import { fetchOriginal } from './originals.js';
 import { getThumbnail, originalUrl } from './thumbnails.js';
+
+/** @typedef {{ src: string, aspectRatio: number, findOriginal(): Promise<string | null> }} Preview */
 
 const IDENTITY = [1, 0, 0, 1, 0, 0];
 export const FULL_IMAGE = { left: 0, top: 0, width: 1, height: 1 };
@@ -61,9 +64,10 @@ export function svg(name, attributes = {}, ...children) {
 }
 
 /**
- * Loads an image's thumbnail. Returns its URL, its aspect ratio and the original's URL, or null if it cannot be shown.
+ * Loads an image's thumbnail. Returns null if it cannot be shown.
  * @param {string} collection
  * @param {string} id
+ * @returns {Promise<Preview | null>}
  */
 export async function loadPreview(collection, id) {
   const thumbnail = getThumbnail(collection, id);
@@ -75,17 +79,17 @@ export async function loadPreview(collection, id) {
       () => true,
       () => false,
     ));
-  return isDecoded
-    ? { src: image.src, aspectRatio: image.naturalWidth / image.naturalHeight, original: originalUrl(collection, id) }
-    : null;
+  const aspectRatio = image.naturalWidth / image.naturalHeight;
+  const findOriginal = async () => originalUrl(collection, id) ?? fetchOriginal(collection, id, aspectRatio);
+  return isDecoded ? { src: image.src, aspectRatio, findOriginal } : null;
 }
 
 /**
  * Creates an SVG image that fills the unit square, transformed by `matrix`. With `useOriginal`, the original replaces
  * the thumbnail once it has loaded.
- * @param {{ src: string, original: string | null }} preview
+ * @param {Preview} preview
  */
-export function svgImage({ src, original }, { matrix = IDENTITY, useOriginal = false } = {}) {
+export function svgImage({ src, findOriginal }, { matrix = IDENTITY, useOriginal = false } = {}) {
   const node = svg('image', {
     href: src,
     width: 1,
@@ -94,13 +98,13 @@ export function svgImage({ src, original }, { matrix = IDENTITY, useOriginal = f
     transform: `matrix(${matrix})`,
   });
 
-  if (useOriginal && original) {
-    Object.assign(new Image(), { src: original })
-      .decode()
-      .then(
-        () => node.setAttribute('href', original),
-        () => {},
-      );
-  }
+  const showOriginal = async () => {
+    const url = await findOriginal();
+    if (!url) return;
+    await Object.assign(new Image(), { referrerPolicy: 'no-referrer', src: url }).decode();
+    node.setAttribute('href', url);
+  };
+  // The thumbnail stays if the original cannot be loaded.
+  if (useOriginal) showOriginal().catch(() => {});
   return node;
 }

@@ -1,10 +1,9 @@
 // The button that starts a duplicate scan, and the scan's progress.
-import { collectionPath, fetchJson, jsonPost, listJobs } from './api.js';
+import { collectionPath, jsonPost, write } from './api.js';
+import { catalog } from './catalog.js';
 import { describeError } from './duplicate_list.js';
 import { describeProgress, describeSkipped, hasEnded, updateProgressBar } from './jobs.js';
-import { announce, el, nonNull, setText } from './ui.js';
-
-const POLL_INTERVAL_MS = 700;
+import { announce, el, setText } from './ui.js';
 
 /**
  * Returns a warning if a scan failed or skipped images, and an empty string otherwise.
@@ -16,54 +15,47 @@ function scanWarning(job) {
 }
 
 export class DuplicateScan {
-  /** @type {Maybe<string>} */
-  collection = null;
   /** @type {Maybe<Rest.Job>} */
   job = null;
+  isStarting = false;
   status = el('span');
   progressBar = el('progress', { hidden: true });
 
   /**
-   * `onEnd` is called when a scan ends, and `showError` if it cannot be started.
-   * @param {{ onEnd(): void, showError(message: string): void }} actions
+   * `onChange` is called when a scan begins or ends, and `showError` if it cannot be started.
+   * @param {{ onChange(): void, showError(message: string): void }} actions
    */
-  constructor({ onEnd, showError }) {
-    this.onEnd = onEnd;
+  constructor({ onChange, showError }) {
+    this.onChange = onChange;
     this.showError = showError;
-    this.button = el('button', { id: 'find', onclick: () => this.start() });
+    this.button = el('button', { id: 'find', onclick: () => this.isRunning || this.start() });
     this.root = el('div', { className: 'scan' }, this.button, this.status, this.progressBar);
+    catalog.subscribe(() => this.update());
   }
 
   get isRunning() {
-    return this.job ? !hasEnded(this.job) && this.job.state !== 'failed' : false;
+    return this.isStarting || Boolean(this.job && !hasEnded(this.job) && this.job.state !== 'failed');
   }
 
-  /**
-   * Tracks the latest scan of a collection. Pass null to stop.
-   * @param {Maybe<string>} collection
-   */
-  async track(collection) {
-    clearTimeout(this.timer);
-    this.collection = collection;
-    this.job = null;
-    const jobs = collection ? await listJobs(collection, { noKeyPrompt: true }).catch(() => []) : [];
-    if (collection === this.collection) this.#show(jobs.find(({ kind }) => kind === 'find_duplicates'));
+  /** Shows the latest scan of the open collection. */
+  update() {
+    const latest = catalog.jobs?.find(({ kind }) => kind === 'find_duplicates');
+    // The list of jobs may be older than the scan that was just started.
+    const isBehind = this.job?.collection === catalog.name && this.isRunning && (latest?.job_id ?? 0) < this.job.job_id;
+    if (!isBehind) this.#show(latest);
   }
 
   async start() {
-    const { collection } = this;
-    if (this.isRunning) return;
     this.showError('');
-    try {
-      /** @type {Rest.Job} */
-      const job = await fetchJson(collectionPath(nonNull(collection), '/duplicates'), jsonPost({}));
-      if (collection !== this.collection) return;
-      announce('Scanning for duplicates.');
-      this.#show(job);
-      if (!this.isRunning) this.onEnd();
-    } catch (error) {
-      this.showError(describeError(/** @type {CaughtError} */ (error), 'scan for duplicates'));
-    }
+    this.isStarting = true;
+    this.#show(this.job);
+    const job = await /** @type {Promise<Rest.Job>} */ (
+      write(collectionPath(catalog.name ?? '', '/duplicates'), jsonPost({}))
+    ).catch((error) => this.showError(describeError(error, 'scan for duplicates')));
+
+    this.isStarting = false;
+    if (job) announce('Scanning for duplicates.');
+    this.#show(job || this.job);
   }
 
   /**
@@ -80,25 +72,15 @@ export class DuplicateScan {
 
   /** @param {Maybe<Rest.Job>} job */
   #show(job) {
-    clearTimeout(this.timer);
+    const hasChanged = job?.job_id !== this.job?.job_id || job?.state !== this.job?.state;
     this.job = job;
     this.updateButton(this.button.className === 'primary');
-    setText(
-      this.status,
-      job && this.isRunning ? [...describeProgress(job), job.last_error].filter(Boolean).join(', ') : scanWarning(job),
-    );
-    if (job) updateProgressBar(this.progressBar, job);
-    this.progressBar.hidden = !this.isRunning;
-    if (job && this.isRunning) this.timer = setTimeout(() => this.#poll(job), POLL_INTERVAL_MS);
-  }
 
-  /** @param {Rest.Job} previous */
-  async #poll(previous) {
-    const job = await /** @type {Promise<Rest.Job>} */ (
-      fetchJson(`v1/jobs/${previous.job_id}`, { noKeyPrompt: true })
-    ).catch(({ isRetryable }) => (isRetryable ? previous : null));
-    if (previous !== this.job) return;
-    this.#show(job);
-    if (!this.isRunning) this.onEnd();
+    const showsProgress = job && this.isRunning && !this.isStarting;
+    const progress = showsProgress && [...describeProgress(job), job.last_error].filter(Boolean).join(', ');
+    setText(this.status, progress || scanWarning(job));
+    if (job) updateProgressBar(this.progressBar, job);
+    this.progressBar.hidden = !showsProgress;
+    if (hasChanged) this.onChange();
   }
 }

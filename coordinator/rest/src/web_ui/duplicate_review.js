@@ -5,55 +5,59 @@
 import { getCards, highlightCard, keepButtonLabel, renderCards } from './duplicate_cards.js';
 import { CompareDialog } from './duplicate_compare.js';
 import {
-  applyDecision,
+  buildKeepDecision,
+  buildToggleDecision,
   findKeptCopy,
   isHidden,
   isUnresolved,
-  buildKeepDecision,
   notDuplicateIds,
-  buildToggleDecision,
-  buildUndoDecision,
 } from './duplicate_group.js';
-import { shortcutButton } from './shortcut_button.js';
+import { isNavigationKey, shortcutButton } from './shortcut_button.js';
+import { getThumbnail } from './thumbnails.js';
 import { $, el, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
 const HEADER_CLEARANCE_PIXELS = 70;
-/** The next group's thumbnails are preloaded only if it has fewer images than this. */
-const PRELOAD_GROUP_SIZE_LIMIT = 30;
+/** The number of the next group's thumbnails that are preloaded. */
+const PRELOAD_COUNT = 30;
 
 /** @import { DuplicateGroupList } from './duplicate_list.js' */
 
 export class GroupReviewPanel {
   /** @type {DuplicateGroupList | null} */
   list = null;
-  /** @type {DuplicateGroup | null} */
+  /**
+   * The group on the screen, to which decisions apply.
+   * @type {DuplicateGroup | null}
+   */
   group = null;
   /** @type {Rest.Duplicate | undefined} */
   selected;
   index = 0;
-  /** Incremented to invalidate asynchronous work that is still in progress. */
-  generation = 0;
+  /**
+   * The cards that are about to replace those on the screen.
+   * @type {Promise<HTMLElement> | null}
+   */
+  pendingCards = null;
+  /** The images of the cards on the screen, as JSON. */
+  shownImages = '';
   body = el('div', { className: 'group', tabIndex: -1 });
   positionLabel = el('span', { id: 'group-position' });
 
   /**
-   * `runAction` runs one change at a time, `recordChange` adds it to the undo stack, and `undo` reverts the last one.
-   * `rescan` starts a duplicate scan, which regroups images after the user undoes "Not duplicates".
+   * `decide` stores a decision about the group on the screen, and `step` shows an adjacent group.
    * @param {{
-   *   runAction(description: string, work: () => Promise<void>): void,
-   *   recordChange(message: string, undo: Undo): void,
+   *   decide(decision: UserDecision, message: string, options: { advance: boolean }): void,
+   *   step(direction: number): void,
    *   undo(): void,
-   *   rescan: Undo,
    * }} actions
    */
-  constructor({ runAction, recordChange, undo, rescan }) {
-    this.runAction = runAction;
-    this.recordChange = recordChange;
-    this.rescan = rescan;
-    this.compareDialog = new CompareDialog((image) => this.#keep(image));
+  constructor({ decide, step, undo }) {
+    this.decide = decide;
+    this.step = step;
+    this.compareDialog = new CompareDialog(({ id }) => this.#keep(this.group?.images.find((image) => image.id === id)));
     /** @type {Record<string, () => void>} */
     this.shortcuts = {
-      k: () => this.#keep(nonNull(this.selected)),
+      k: () => this.#keep(this.selected),
       h: () => this.#toggleHidden(),
       x: () => this.#markNotDuplicates(),
       f: () => this.#compare(),
@@ -108,59 +112,81 @@ export class GroupReviewPanel {
       (this.compareDialog.root.open ? this.compareDialog : this).shortcuts[key.toLowerCase()]
     );
     if (action && !this.root.contains(document.activeElement)) this.body.focus({ preventScroll: true });
-    // Ignore key repeat for K (keep), H (hide), X (not duplicates) and U (undo), so that holding a key does not change
-    // groups that the user has not seen.
-    if (action && !(repeat && /^[khxu]$/i.test(key))) action();
+    // Holding a key must not change groups that the user has not seen.
+    if (action && (!repeat || isNavigationKey(key))) action();
     return Boolean(action);
   }
 
+  /** The IDs of the group on the screen and of those after it. In a newer list, the first one left takes its place. */
+  get upcomingIds() {
+    return this.list?.groups.slice(this.index).map(({ group_id: id }) => id) ?? [];
+  }
+
   /**
-   * Shows the group at `index`, or the end of the list. Selects the image `id`, or the kept copy by default.
+   * Shows the group at `index`, or the end of the list. Selects the image `id`, or else keeps the selection within the
+   * same group, or else selects the kept copy. The list must be loaded that far.
    * @param {DuplicateGroupList} list
    * @param {number} index
    * @param {Maybe<string>} [id]
    */
   async show(list, index, id) {
-    const generation = ++this.generation;
-    const group = await list.get(index);
-    const hasDuplicates = group !== undefined && group.images.length > 1;
-    const content = hasDuplicates
-      ? await renderCards(list.collection, group, list.kind, (image) => this.#select(image))
-      : this.#renderEmptyState(list, group);
-    if (generation !== this.generation) return;
-
-    const hadFocus = document.activeElement === document.body || this.body.contains(document.activeElement);
-    if (index !== this.index) {
-      scrollTo({ top: Math.min(scrollY, this.root.offsetTop - HEADER_CLEARANCE_PIXELS), behavior: 'instant' });
-    }
+    const listed = list.groups.at(index);
+    const group = listed && listed.images.length > 1 ? listed : null;
+    const isSameList = list.collection === this.list?.collection && list.kind === this.list.kind;
+    const isSameGroup = isSameList && group !== null && group.group_id === this.group?.group_id;
+    const images = JSON.stringify(group?.images ?? []);
     this.list = list;
     this.index = index;
-    this.group = hasDuplicates ? group : null;
-    this.body.replaceChildren(content);
-    setText(
-      this.positionLabel,
-      group ? `${formatNumber(index + 1)} of ${formatNumber(list.groups.length)}${list.hasMore ? '+' : ''}` : '',
-    );
+    this.pendingCards = null;
+    this.#updateToolbar(list, listed, group !== null);
+    for (const image of list.groups[index + 1]?.images.slice(0, PRELOAD_COUNT) ?? []) {
+      getThumbnail(list.collection, image.id);
+    }
 
+    if (isSameGroup) {
+      group.order = this.group?.order;
+      if (images === this.shownImages) return;
+    } else {
+      // Nothing can be decided until the new group is on the screen.
+      this.group = null;
+      this.compareDialog.root.close();
+    }
+
+    const pendingCards = group && renderCards(list.collection, group, list.kind, (image) => this.#select(image));
+    this.pendingCards = pendingCards;
+    const content = pendingCards ? await pendingCards : this.#renderEmptyState(list, listed);
+    if (pendingCards !== this.pendingCards) return;
+
+    const hadFocus = document.activeElement === document.body || this.body.contains(document.activeElement);
+    const selectedId = id ?? (isSameGroup ? this.selected?.id : undefined);
+    const top = Math.min(scrollY, this.root.offsetTop - HEADER_CLEARANCE_PIXELS);
+    if (group && !isSameGroup) scrollTo({ top, behavior: 'instant' });
+    this.group = group;
+    this.shownImages = images;
+    this.body.replaceChildren(content);
+    if (group) {
+      this.#select(group.images.find((image) => image.id === selectedId) ?? findKeptCopy(group), { focus: false });
+    }
+    if (hadFocus) ($('[aria-pressed=true]', content) ?? this.body).focus({ preventScroll: true });
+  }
+
+  /**
+   * @param {DuplicateGroupList} list
+   * @param {DuplicateGroup | undefined} group
+   * @param {boolean} canDecide
+   */
+  #updateToolbar({ groups, hasMore }, group, canDecide) {
+    const { index } = this;
+    const total = `${formatNumber(groups.length)}${hasMore ? '+' : ''}`;
+    setText(this.positionLabel, group ? `${formatNumber(index + 1)} of ${total}` : '');
     this.#setEnabled({
       previous: index > 0,
       next: group,
-      keep: hasDuplicates,
-      compare: hasDuplicates,
-      hide: hasDuplicates,
-      notDuplicates: hasDuplicates,
+      keep: canDecide,
+      compare: canDecide,
+      notDuplicates: canDecide,
     });
-    if (hasDuplicates) {
-      this.#select(group.images.find((image) => image.id === id) ?? findKeptCopy(group), { focus: false });
-    }
-    if (hadFocus) ($('[aria-pressed=true]', content) ?? this.body).focus({ preventScroll: true });
-
-    // Preload the next group.
-    list.get(index + 1).then(
-      (next) =>
-        next && next.images.length < PRELOAD_GROUP_SIZE_LIMIT ? renderCards(list.collection, next, list.kind) : null,
-      () => {},
-    );
+    if (!canDecide) this.#setEnabled({ hide: false });
   }
 
   /**
@@ -195,8 +221,8 @@ export class GroupReviewPanel {
 
   /** @param {Rest.Duplicate} selected */
   #select(selected, { focus = true } = {}) {
-    const { buttons } = this;
-    const group = nonNull(this.group);
+    const { buttons, group } = this;
+    if (!group) return;
     this.selected = selected;
     const button = highlightCard(this.body.children[0], group, selected);
     if (focus) button?.focus();
@@ -225,9 +251,7 @@ export class GroupReviewPanel {
 
   /** @param {number} direction */
   #stepGroup(direction) {
-    if (this.buttons[direction < 0 ? 'previous' : 'next'].ariaDisabled === 'false') {
-      this.runAction('view this group', () => this.show(nonNull(this.list), this.index + direction));
-    }
+    if (this.buttons[direction < 0 ? 'previous' : 'next'].ariaDisabled === 'false') this.step(direction);
   }
 
   #compare() {
@@ -241,12 +265,12 @@ export class GroupReviewPanel {
     );
   }
 
-  /** @param {Rest.Duplicate} image */
+  /** @param {Rest.Duplicate | undefined} image */
   #keep(image) {
-    if (!this.group) return;
     this.compareDialog.root.close();
+    if (!this.group || !image) return;
     const decision = buildKeepDecision(this.group, image);
-    this.#decide(decision, `Kept ${formatNumber(decision.keep.length)}, hid ${formatNumber(decision.hide.length)}.`, {
+    this.decide(decision, `Kept ${formatNumber(decision.keep.length)}, hid ${formatNumber(decision.hide.length)}.`, {
       advance: true,
     });
   }
@@ -254,7 +278,7 @@ export class GroupReviewPanel {
   #toggleHidden() {
     if (!this.group || !this.selected) return;
     const decision = buildToggleDecision(this.group, this.selected);
-    if (decision) this.#decide(decision, `${this.selected.keep ? 'Hid' : 'Kept'} 1 image.`, { advance: false });
+    if (decision) this.decide(decision, `${this.selected.keep ? 'Hid' : 'Kept'} 1 copy.`, { advance: false });
     else showToast('You cannot hide the last copy. Keep another one first.');
   }
 
@@ -262,40 +286,10 @@ export class GroupReviewPanel {
     if (!this.group || !this.selected) return;
     const ids = notDuplicateIds(this.group, this.selected);
     const isWholeGroup = ids.length === this.group.images.length;
-    this.#decide(
+    this.decide(
       { not_duplicates: [{ ids }] },
       isWholeGroup ? 'Marked as not duplicates.' : 'Marked as not a duplicate.',
       { advance: isWholeGroup },
     );
-  }
-
-  /**
-   * Saves a decision. If `advance` is set, moves on to the next group.
-   * @param {UserDecision} decision
-   * @param {string} message
-   * @param {{ advance: boolean }} options
-   */
-  #decide(decision, message, { advance }) {
-    const list = nonNull(this.list);
-    const group = nonNull(this.group);
-    const { id } = nonNull(this.selected);
-    const { index } = this;
-    const { images } = group;
-    this.runAction('resolve duplicates', async () => {
-      await list.decide(decision);
-      list.replaceImages(group, applyDecision(images, decision));
-      // The undo callback returns whether the view is up to date. If it is not, the caller reloads the list.
-      this.recordChange(message, async () => {
-        await list.decide(buildUndoDecision(images, decision));
-        if (decision.not_duplicates) return this.rescan();
-        if (list !== this.list) return false;
-        list.replaceImages(group, images);
-        await this.show(list, index, id);
-        return true;
-      });
-      if (list !== this.list) return;
-      if (advance) await this.show(list, index + 1);
-      else await this.show(list, index, id);
-    });
   }
 }

@@ -17,12 +17,11 @@ export function showImageError(message) {
 }
 
 /**
- * Shows an error, and schedules `retry` if the error is transient.
+ * Shows why a search or listing has failed. A transient error is always being retried.
  * @param {CaughtError} error
- * @param {() => void} retry
  */
-export function showRequestError(error, retry, retryDelayMs = 2000) {
-  if (error.isFilterError) return showFieldError('filter', error.message);
-  showNotice(error.isRetryable ? `${error.message} Trying again.` : error.message);
-  if (error.isRetryable) setTimeout(retry, nonNull(error.retryAfter) * 1000 || retryDelayMs);
+export function showRequestError(error) {
+  if (error.name === 'AbortError') return;
+  if (error.isFilterError) showFieldError('filter', error.message);
+  else showNotice(error.isRetryable ? `${error.message} Trying again.` : error.message);
 }

@@ -1,35 +1,20 @@
 // Suggests frequent attribute values below the filter field. A click adds the condition. During a search, the values
 // and their counts are those of its results.
-import { countValues, listImages, quoteAttribute, quoteString } from './api.js';
+import { quoteAttribute, quoteString } from './api.js';
+import { catalog } from './catalog.js';
 import { periodName, takenInFilter, toPeriods } from './dates.js';
-import { sortableComputedAttributes } from './order.js';
-import { hasQuery, usesRecommendations } from './query.js';
-import { countResults } from './result_facets.js';
-import { getImageDetails } from './thumbnails.js';
-import { el, formatList, formatNumber, formatValue, nonNull } from './ui.js';
+import { FILE_FACETS, isOffered, loadFacetCounts } from './facet_counts.js';
+import { attributesInFilter, isSameCondition, splitConditions } from './filter_text.js';
+import { el, formatNumber, formatValue } from './ui.js';
 
-/**
- * @typedef {object} Facet
- * @property {string} name
- * @property {Rest.ValueCount[]} [values] The most frequent values in the collection.
- * @property {import('./result_facets.js').ResultCounts} [inResults] The counts among the results of the search.
- */
+/** @typedef {import('./facet_counts.js').Facet} Facet */
 /**
  * @typedef {{ text: string, count?: number, condition: string }} Suggestion `count` is the number of matching images.
  */
 
 /** The maximum number of suggestions per attribute. */
 const MAX_SUGGESTIONS = 12;
-/** The maximum number of values loaded per attribute. Autocomplete searches all of them. */
-const MAX_LOADED_VALUES = 500;
-
-/** The file metadata that is useful for filtering. `taken` is the capture time, and the last two are DICOM tags. */
-const FILE_FACETS = ['taken', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
 const MAX_YEAR_SUGGESTIONS = 3 * MAX_SUGGESTIONS;
-const MAX_ATTRIBUTES_PER_REQUEST = 16;
-const MAX_CUSTOM_ATTRIBUTES = 11;
-const MAX_ATTRIBUTES_IN_HINT = 12;
-const MAX_VISIBLE_FACETS = 7;
 /** The smallest integer that is taken for a code instead of a quantity. The shortest barcodes have eight digits. */
 const MIN_NUMERIC_CODE = 10_000_000;
 
@@ -48,173 +33,19 @@ function filterLiteral(value) {
  * @param {string} filter
  * @param {string} condition
  */
-const hasCondition = (filter, condition) => ` and ${filter} `.includes(` and ${condition} `);
+const hasCondition = (filter, condition) => splitConditions(filter).some((item) => isSameCondition(item, condition));
 
 /**
- * @param {string} filter
- * @param {string} condition
- */
-const removeCondition = (filter, condition) =>
-  ` and ${filter} `
-    .replace(` and ${condition} `, () => ' ')
-    .trim()
-    .replace(/^and( |$)/, '');
-
-/**
- * @param {string} filter
- * @param {string} condition
- */
-function addCondition(filter, condition) {
-  if (!filter) return condition;
-  const needsParentheses = / or /i.test(filter);
-  return needsParentheses ? `(${filter}) and ${condition}` : `${filter} and ${condition}`;
-}
-
-/**
- * Splits a filter into its conditions. An `and` inside quotes, parentheses or `between` is not a separator.
- * @param {string} filter
- */
-function splitConditions(filter) {
-  const parts = [...filter.matchAll(/((?:(['"`])(?:\\.|.)*?\2|\([^)]*\)|between \S+ and |(?! and ).)+)(?: and |$)/gi)];
-  return parts.map(([, part]) => part);
-}
-
-/**
- * Removes all conditions on an attribute from a filter.
- * @param {string} filter
- * @param {string} name
- */
-function removeAttribute(filter, name) {
-  return splitConditions(filter)
-    .filter((part) => !attributesInFilter(part).includes(name))
-    .join(' and ');
-}
-
-/**
- * Whether no two images share a value, as with a SKU or a barcode. Quantities such as prices are not identifiers,
- * because their ranges are useful even then.
+ * Whether there are many values and no two images share one, as with a SKU or a barcode. Quantities such as prices are
+ * not identifiers, because their ranges are useful even then.
  * @param {Rest.ValueCount[]} values
  */
 function isIdentifier(values) {
   /** @param {Rest.Value} value */
   const isCode = (value) => typeof value === 'string' || (Number.isInteger(value) && Number(value) >= MIN_NUMERIC_CODE);
-  return values.length > 0 && values.every(({ value, image_count: count }) => count === 1 && isCode(value));
-}
-
-/**
- * Selects the custom attributes to load. If there are too many, identifiers are dropped first.
- * @param {string} collection
- * @param {string[]} names
- */
-async function selectCustomAttributes(collection, names) {
-  if (names.length <= MAX_CUSTOM_ATTRIBUTES) return names;
-
-  const candidates = names.slice(0, MAX_ATTRIBUTES_PER_REQUEST);
-  const counts = await countValues(collection, candidates, MAX_SUGGESTIONS).catch(() => undefined);
-  const identifiers = candidates.filter((name) => isIdentifier(counts?.[name]?.values ?? []));
-  const others = names.filter((name) => !identifiers.includes(name));
-  return [...others, ...identifiers].slice(0, MAX_CUSTOM_ATTRIBUTES);
-}
-
-/**
- * Loads the most frequent values for each facet. The facets are the collection's computed fields, and the attributes
- * found on the sample images `ids`. A facet's counts ignore the filter's conditions on that facet, so that the user can
- * still select its other values.
- * @param {Rest.Collection} collection
- * @param {string[]} ids
- * @param {LoadedState} state
- * @returns {Promise<Facet[]>}
- */
-async function loadFacets(collection, ids, state) {
-  const { filter } = state;
-  const details = await Promise.all(ids.map((id) => getImageDetails(collection.name, id)));
-  const computedNames = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
-    kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
+  return (
+    values.length > MAX_SUGGESTIONS && values.every(({ value, image_count: count }) => count === 1 && isCode(value))
   );
-  const sampledNames = new Set(details.flatMap((item) => Object.keys(item.custom)));
-  const customNames = await selectCustomAttributes(collection.name, [...sampledNames]);
-  const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
-  const names = [
-    ...new Set([
-      // List the capture time first, if the images have one.
-      ...metadataNames.filter((name) => name === 'taken'),
-      ...computedNames,
-      ...customNames,
-      ...metadataNames,
-    ]),
-  ].slice(0, MAX_ATTRIBUTES_PER_REQUEST);
-
-  const filteredNames = attributesInFilter(filter);
-  // Facets that are counted with the same filter share one request.
-  const groups = Map.groupBy(names, (name) => (filteredNames.includes(name) ? removeAttribute(filter, name) : filter));
-  const requests = [...groups].map(([baseFilter, attributes]) =>
-    countFacets({ ...state, filter: baseFilter }, attributes),
-  );
-  const facets = (await Promise.all(requests)).flat();
-  const allNames = new Set([...names, ...sortableComputedAttributes(collection)]);
-  return [...allNames].map((name) => facets.find((facet) => facet.name === name) ?? { name });
-}
-
-/**
- * Counts the values of attributes in the filtered collection, and among the results if `state` is a search. Returns no
- * facets if a request fails.
- * @param {LoadedState} state
- * @param {string[]} names
- * @returns {Promise<Facet[]>}
- */
-async function countFacets(state, names) {
-  try {
-    const [inCollection, inResults] = await Promise.all([
-      countValues(nonNull(state.collection), names, MAX_LOADED_VALUES, state.filter),
-      hasQuery(state) && !usesRecommendations(state) ? countResults(state, names) : undefined,
-    ]);
-    return names.map((name) => ({ name, values: inCollection[name]?.values, inResults: inResults?.get(name) }));
-  } catch {
-    return [];
-  }
-}
-
-/**
- * Returns the attribute names in a filter, which are all words other than quoted values and keywords.
- * @param {string} filter
- */
-function attributesInFilter(filter) {
-  // First replace the multi-word operators, whose words would be mistaken for names. Then match quoted strings, names
-  // in backticks, numbers and bare words.
-  const parts = filter
-    // A location `NAME` is stored as `NAME.latitude` and `NAME.longitude`. The latitude stands for both.
-    .replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude')
-    .replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ')
-    .matchAll(
-      /'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu,
-    );
-  const names = [...parts].map(
-    ([, quoted, word]) =>
-      quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|true|false)$/i.test(word) ? '' : word),
-  );
-  return [...new Set(names.filter(Boolean))];
-}
-
-/**
- * Returns a warning if the filter uses attributes that no image has, and an empty string otherwise.
- * @param {string} collection
- * @param {string} filter
- */
-async function checkFilterAttributes(collection, filter) {
-  const names = attributesInFilter(filter).slice(0, MAX_ATTRIBUTES_PER_REQUEST);
-  const valueCounts = names.length ? await countValues(collection, names, 1) : {};
-  const unknownNames = names.filter((name) => !valueCounts[name]?.values.length);
-  if (!unknownNames.length) return '';
-
-  const { images } = await listImages(collection, { page_size: 100 });
-  const customNames = images.flatMap((image) => Object.keys(image.attributes ?? {}));
-  const metadataNames = images.flatMap((image) => Object.keys(image.file_attributes ?? {}));
-  const availableNames = [...new Set([...customNames, ...metadataNames])].slice(0, MAX_ATTRIBUTES_IN_HINT);
-
-  const hint = availableNames.length
-    ? `Available attributes: ${formatList(availableNames)}.`
-    : 'The first 100 images have no attributes.';
-  return `No image has the attribute ${formatList(unknownNames)}. ${hint}`;
 }
 
 /** Matches a partially typed name or value at the end of a filter. */
@@ -315,9 +146,13 @@ function suggestRange(name, { at_least: from = -Infinity, less_than: end = Infin
 function addActiveConditions(suggestions, name, filter) {
   const prefix = `${quoteAttribute(name)} `;
   const missing = splitConditions(filter)
-    .filter((condition) => condition.startsWith(prefix) && attributesInFilter(condition).length === 1)
-    .filter((condition) => !suggestions.some((item) => item.condition === condition));
-  return [...suggestions, ...missing.map((condition) => ({ text: condition.slice(prefix.length), condition }))];
+    .filter((condition) => attributesInFilter(condition).join() === name)
+    .filter((condition) => !suggestions.some((item) => isSameCondition(item.condition, condition)))
+    .map((condition) => ({
+      text: condition.startsWith(prefix) ? condition.slice(prefix.length) : condition,
+      condition,
+    }));
+  return [...suggestions, ...missing];
 }
 
 /**
@@ -329,7 +164,7 @@ function addActiveConditions(suggestions, name, filter) {
  * @param {string} [word]
  * @returns {Suggestion[]}
  */
-function suggestConditions({ name, values: allValues = [], inResults }, filter, word) {
+function suggestConditions({ name, origin, count: imageCount, values: allValues = [], inResults }, filter, word) {
   const { values = allValues, ranges } = inResults ?? {};
 
   /**
@@ -358,7 +193,9 @@ function suggestConditions({ name, values: allValues = [], inResults }, filter, 
   }
 
   const first = values[0]?.value;
-  const hasNoAlternatives = values.length < 2 && !filter;
+  // A folder or a camera that all images share tells none apart.
+  const isShared = values.length === 1 && imageCount === catalog.info?.image_count;
+  const hasNoAlternatives = origin === 'file' && isShared && !filter;
   const looksLikeIdentifier = isIdentifier(allValues) && !FILE_FACETS.includes(name);
   if (!values.length || hasNoAlternatives || looksLikeIdentifier) return [];
 
@@ -406,86 +243,134 @@ function suggestCompletions(facet, filter, word) {
 }
 
 /**
+ * Returns `filter` with `condition` added or removed. An added one replaces the attribute's other suggestions.
+ * @param {string} filter
+ * @param {string} condition
+ * @param {Suggestion[]} suggestions
+ */
+function toggleCondition(filter, condition, suggestions) {
+  const isActive = hasCondition(filter, condition);
+  /** @param {string} item */
+  const isPeriod = (item) => item.startsWith('taken between ');
+  /** @param {string} item */
+  const isReplaced = (item) =>
+    suggestions.some((other) => isSameCondition(other.condition, item)) || (isPeriod(condition) && isPeriod(item));
+
+  const others = splitConditions(filter).filter(
+    (item) => !(isActive ? isSameCondition(item, condition) : isReplaced(item)),
+  );
+  return (isActive ? others : [...others, condition]).join(' and ');
+}
+
+/**
+ * Returns the rows of the menu: the completions of the typed word if there are any, or else the usual suggestions.
+ * @param {Facet[]} facets
+ * @param {HTMLInputElement} field Its default value is the filter that was last applied.
+ */
+function suggestRows(facets, field) {
+  /** @param {(facet: Facet) => Suggestion[]} suggest */
+  const toRows = (suggest) =>
+    facets
+      .map((facet) => ({ name: facet.name, suggestions: suggest(facet) }))
+      .filter(({ suggestions }) => suggestions.length);
+
+  const word = getPartialTerm(field.value);
+  const completions = word ? toRows((facet) => suggestCompletions(facet, field.value, word)) : [];
+  if (word && completions.length) {
+    completions.sort((a, b) => prefixMatchesFirst(word)(a.suggestions[0], b.suggestions[0]));
+    return { rows: completions, isCompleting: true };
+  }
+  const rows = toRows((facet) =>
+    addActiveConditions(suggestConditions(facet, field.value), facet.name, field.defaultValue),
+  );
+  return { rows, isCompleting: false };
+}
+
+/**
+ * Replaces the content of the menu, unless it is the same. The focus stays on the button with the same value.
+ * @param {HTMLElement} container
+ * @param {HTMLElement[]} children
+ * @param {HTMLInputElement} field
+ */
+function replaceContent(container, children, field) {
+  const shown = container.children;
+  if (children.length === shown.length && children.every((child, i) => child.isEqualNode(shown[i]))) return;
+
+  const focused = /** @type {HTMLButtonElement | null} */ (container.querySelector('button:focus'));
+  // Removing the focused button would close the menu.
+  if (focused) field.focus({ preventScroll: true });
+  container.replaceChildren(...children);
+  [...container.querySelectorAll('button')].find(({ value }) => value === focused?.value)?.focus();
+}
+
+/**
  * Renders the suggestion menu. A click calls `applyFilter` with the new filter, or `setCaption` with an attribute name.
  * @param {HTMLElement} container
  * @param {Facet[]} facets
  * @param {HTMLInputElement} field
- * @param {{ applyFilter(filter: string): void, setCaption(name: string): void, captionAttribute?: string }} options
+ * @param {{
+ *   applyFilter(filter: string): void,
+ *   setCaption(name: string): void,
+ *   captionAttribute?: string,
+ *   errorMessage: string,
+ * }} options
  */
-function showFacets(container, facets, field, { applyFilter, setCaption, captionAttribute }) {
-  /** @type {[HTMLElement, string][]} */
-  const buttons = [];
-  const updatePressed = () => {
-    for (const [button, condition] of buttons) {
-      button.setAttribute('aria-pressed', `${hasCondition(field.value, condition)}`);
-    }
-  };
+export function showFacets(container, facets, field, { applyFilter, setCaption, captionAttribute, errorMessage }) {
+  /** @type {(name: string, buttons: HTMLElement[]) => HTMLElement} */
+  const row = (name, buttons) => el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...buttons);
 
-  /**
-   * @param {string} name
-   * @param {...Child} children
-   */
-  const row = (name, ...children) =>
-    el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...children);
+  const { rows, isCompleting } = suggestRows(facets, field);
+  const valueRows = rows.map(({ name, suggestions }) => {
+    const buttons = suggestions.map(({ text, count, condition }) => {
+      const onclick = () => {
+        const isTyped = container.classList.contains('autocomplete');
+        if (isTyped) field.focus();
+        applyFilter(
+          toggleCondition(isTyped ? field.value.replace(PARTIAL_TERM, '') : field.value, condition, suggestions),
+        );
+      };
+      const state = {
+        'aria-pressed': hasCondition(field.value, condition),
+        ...(count && { 'data-count': formatNumber(count) }),
+      };
+      return el('button', { value: condition, onclick, ...state }, text);
+    });
+    return row(name, buttons);
+  });
 
-  /** @param {string} [word] */
-  const suggest = (word) =>
-    facets
-      .map((facet) => {
-        // The field's default value is the filter that was last applied.
-        const suggestions = word
-          ? suggestCompletions(facet, field.value, word)
-          : addActiveConditions(suggestConditions(facet, field.value), facet.name, field.defaultValue);
-        return /** @type {const} */ ([facet.name, suggestions]);
-      })
-      .filter(([, suggestions]) => suggestions.length)
-      .slice(0, MAX_VISIBLE_FACETS);
+  const captionButtons = facets
+    .filter((facet) => facet.origin === 'field' || facet.values || facet.name === captionAttribute)
+    .map(({ name }) => {
+      const isPressed = name === captionAttribute;
+      return el(
+        'button',
+        { value: name, 'aria-pressed': isPressed, onclick: () => setCaption(isPressed ? '' : name) },
+        name,
+      );
+    });
 
-  const word = getPartialTerm(field.value);
-  const completions = word ? suggest(word).sort(([, [a]], [, [b]]) => prefixMatchesFirst(word)(a, b)) : [];
-  const visibleFacets = completions.length ? completions : suggest();
-  container.classList.toggle('autocomplete', completions.length > 0);
-  const rows = visibleFacets.map(([name, suggestions]) =>
-    row(
-      name,
-      ...suggestions.map(({ text, count, condition }) => {
-        const onclick = () => {
-          const filter = completions.length ? field.value.replace(PARTIAL_TERM, '') : field.value;
-          // A new period replaces the current one, even if that is not among the suggestions.
-          const periods = name === 'taken' ? (filter.match(/taken between \S+ and \S+/g) ?? []) : [];
-          const baseFilter = [...suggestions.map((item) => item.condition), ...periods].reduce(
-            removeCondition,
-            filter.trim(),
-          );
-          applyFilter(hasCondition(filter, condition) ? baseFilter : addCondition(baseFilter, condition));
-          if (!completions.length) return updatePressed();
-          field.focus();
-          return showFacets(container, facets, field, { applyFilter, setCaption, captionAttribute });
-        };
-
-        const button = el('button', { ...(count && { 'data-count': formatNumber(count) }), onclick }, text);
-        buttons.push([button, condition]);
-        return button;
-      }),
-    ),
-  );
-
-  const captionButtons = facets.map(({ name }) =>
-    el(
-      'button',
-      { 'aria-pressed': name === captionAttribute, onclick: () => setCaption(name === captionAttribute ? '' : name) },
-      name,
-    ),
-  );
-
-  if (captionButtons.length) rows.push(row('Show as caption', ...captionButtons));
-
-  const hasMoreValues = facets.some(({ values = [] }) => values.length > MAX_SUGGESTIONS);
-  const example = buttons.at(-1)?.[1] ?? "color = 'red' and price < 10";
-  const hint = `${hasMoreValues ? 'Type to find other values, or' : 'Or'} enter a condition, such as ${example}.`;
-  container.replaceChildren(...rows, el('p', {}, hint));
-  updatePressed();
+  const hasMore = facets.some((facet) => (facet.values ? facet.values.length > MAX_SUGGESTIONS : isOffered(facet)));
+  const example = rows.at(-1)?.suggestions.at(-1)?.condition ?? "color = 'red' and price < 10";
+  const hint = `${hasMore ? 'Type to find more, or' : 'Or'} enter a condition, such as ${example}.`;
+  const captionRows = captionButtons.length ? [row('Show as caption', captionButtons)] : [];
+  container.classList.toggle('autocomplete', isCompleting);
+  replaceContent(container, [...valueRows, ...captionRows, el('p', {}, errorMessage || hint)], field);
 }
 
-/** The entry point of this lazily loaded module. */
-export const open = () => ({ loadFacets, checkFilterAttributes, showFacets });
+/**
+ * Loads the facets for a state, and for the attribute name that is being typed at the end of `text`.
+ * @param {LoadedState} state
+ * @param {string} text
+ * @param {AbortSignal} signal
+ */
+export const loadFacets = (state, text, signal) => loadFacetCounts(state, getPartialTerm(text), signal);
+
+/**
+ * Whether the end of `text` is the start of the name of a facet whose values were not loaded.
+ * @param {string} text
+ * @param {Facet[]} facets
+ */
+export function namesUnloadedFacet(text, facets) {
+  const word = getPartialTerm(text);
+  return facets.some(({ name, values }) => word && !values && name.toLowerCase().startsWith(word));
+}

@@ -1,6 +1,8 @@
 // The prompt to add the computed field that a view needs, such as the map's coordinates, and the progress of the job
 // that backfills it.
-import { collectionPath, fetchJson, getCollection, jsonPost, listJobs } from './api.js';
+import { collectionPath, jsonPost, write } from './api.js';
+import { catalog } from './catalog.js';
+import { resumeBackfill } from './job_actions.js';
 import { describeProgress, hasEnded, updateProgressBar } from './jobs.js';
 import { cliCommand } from './panel.js';
 import { copyToClipboard, el, nonNull, setText } from './ui.js';
@@ -21,35 +23,30 @@ import { copyToClipboard, el, nonNull, setText } from './ui.js';
  * }} FieldDescription
  */
 
-const POLL_INTERVAL_MS = 1500;
-const IDLE_POLL_INTERVAL_MS = 15000;
-/** The gRPC timeout for adding the field. Computing the layout of a map can take a minute. */
-const CREATE_TIMEOUT = '300S';
+/** Computing the layout of a map can take a minute. */
+const CREATE_TIMEOUT_MS = 300000;
 
 export class FieldSetup {
   /** @type {Maybe<string>} */
   collection = null;
   progressText = el('span');
   progressBar = el('progress');
+  resumeButton = el('button', { className: 'plain' }, 'Resume');
   command = el('code');
   status = el('p', { role: 'status' });
-  /** Incremented to invalidate asynchronous work that is still in progress. */
-  generation = 0;
 
   /**
    * `onFieldStatus` is called after each poll, with the field (if any) and the number of images processed so far.
    * @param {FieldDescription} description
-   * @param {{
-   *   onFieldStatus(field: Rest.Field | undefined, doneCount: number, isRunning: boolean): void,
-   *   onError(error: CaughtError): void,
-   * }} listener
+   * @param {{ onFieldStatus(field: Rest.Field | undefined, doneCount: number, isRunning: boolean): void }} listener
    */
   constructor(description, listener) {
     const { source, title, lead, buttonText, controls } = description;
     this.description = description;
     this.listener = listener;
+    catalog.subscribe(() => this.#update());
     this.progress = el('p', { id: `${source}-job`, className: 'field-progress', hidden: true });
-    this.progress.append(this.progressText, this.progressBar);
+    this.progress.append(this.progressText, ' ', this.resumeButton, this.progressBar);
     this.button = el('button', { className: 'primary', id: `${source}-create`, type: 'submit' }, buttonText);
 
     const form = el('form', { className: 'actions' }, controls, this.button, this.status);
@@ -76,7 +73,7 @@ export class FieldSetup {
   }
 
   /**
-   * Starts polling the status of a collection's field. Pass null to stop.
+   * Follows the status of a field of the open collection. Pass null to stop.
    * @param {Maybe<string>} collection
    * @param {string} [fieldName] The field to prefer if several have the same source.
    */
@@ -86,7 +83,8 @@ export class FieldSetup {
     this.prompt.hidden = true;
     this.updateCommand();
     setText(this.status, '');
-    this.#poll();
+    queueMicrotask(() => this.#update());
+    if (collection) catalog.refresh();
   }
 
   updateCommand() {
@@ -94,41 +92,32 @@ export class FieldSetup {
     setText(this.command, cliCommand('collection add-field -c', this.collection, source, getFlags?.()));
   }
 
-  async #poll() {
-    const generation = ++this.generation;
-    const { collection } = this;
-    clearTimeout(this.timer);
-    if (!collection) return;
+  #update() {
+    const { name, info, jobs } = catalog;
+    if (name !== this.collection || !info || !jobs) return;
 
-    try {
-      const [{ fields }, jobs] = await Promise.all([
-        getCollection(collection, {}),
-        listJobs(collection, { noKeyPrompt: true }).catch(() => []),
-      ]);
-      if (generation !== this.generation) return;
-
-      const candidates = fields.filter(({ source }) => source === this.description.source);
-      const field = candidates.find(({ name }) => name === this.fieldName) ?? candidates.at(0);
-      const job = jobs.find((item) => field && item.field === field.name);
-      // A job in the state `waiting` has processed all current images, and is idle until more are added.
-      const isActive = Boolean(job && !hasEnded(job) && job.state !== 'waiting');
-      this.prompt.hidden = Boolean(field);
-      this.progress.hidden = !isActive;
-      if (job) {
-        setText(
-          this.progressText,
-          `${this.description.progressText}: ${[...describeProgress(job), job.last_error].filter(Boolean).join(', ')}`,
-        );
-        updateProgressBar(this.progressBar, job);
-      }
-
-      this.timer = setTimeout(() => this.#poll(), isActive ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
-      this.listener.onFieldStatus(field, job?.done_count ?? 0, isActive);
-    } catch (error) {
-      if (generation !== this.generation) return;
-      this.timer = setTimeout(() => this.#poll(), IDLE_POLL_INTERVAL_MS);
-      this.listener.onError(/** @type {CaughtError} */ (error));
+    const candidates = info.fields.filter(({ source }) => source === this.description.source);
+    const field = candidates.find(({ name }) => name === this.fieldName) ?? candidates.at(0);
+    const job = jobs.find((item) => field && item.field === field.name);
+    // A job in the state `waiting` has processed all current images, and is idle until more are added.
+    const isActive = Boolean(job && !hasEnded(job) && job.state !== 'waiting');
+    this.prompt.hidden = Boolean(field);
+    // A background field needs its job for new images. The server forgets old jobs.
+    const isStopped = job ? job.state === 'cancelled' : Boolean(field?.background);
+    this.progress.hidden = !isActive && !isStopped;
+    this.resumeButton.hidden = !isStopped;
+    if (field && isStopped) {
+      setText(this.progressText, `${this.description.progressText} was canceled, so some images may be missing.`);
+      this.progressBar.hidden = true;
+      this.resumeButton.onclick = () => resumeBackfill(info.name, field.name);
+    } else if (job) {
+      setText(
+        this.progressText,
+        `${this.description.progressText}: ${[...describeProgress(job), job.last_error].filter(Boolean).join(', ')}`,
+      );
+      updateProgressBar(this.progressBar, job);
     }
+    this.listener.onFieldStatus(field, job?.done_count ?? 0, isActive);
   }
 
   async #addField() {
@@ -138,19 +127,14 @@ export class FieldSetup {
     // Use `aria-disabled`, because a disabled button would lose the focus.
     button.ariaDisabled = 'true';
     setText(this.status, description.pendingText);
-    const options = jsonPost({ field: { source: description.source, ...description.getSettings?.() } });
-    const errorMessage = await fetchJson(collectionPath(nonNull(collection), '/fields'), {
-      ...options,
-      headers: { ...options.headers, 'grpc-timeout': CREATE_TIMEOUT },
-    }).then(
+    const field = { source: description.source, ...description.getSettings?.() };
+    const options = jsonPost({ field }, { timeoutMs: CREATE_TIMEOUT_MS });
+    const errorMessage = await write(collectionPath(nonNull(collection), '/fields'), options).then(
       () => '',
-      ({ status, namespace, message }) =>
-        status === 403 && !namespace ? 'Your API key needs admin permission to do this.' : message,
+      ({ message }) => message,
     );
 
     button.ariaDisabled = null;
-    if (collection !== this.collection) return;
-    setText(this.status, errorMessage);
-    this.#poll();
+    if (collection === this.collection) setText(this.status, errorMessage);
   }
 }

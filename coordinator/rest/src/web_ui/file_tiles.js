@@ -1,35 +1,85 @@
-// Lets one tile stand for a whole video or document: its first frame or page, with a badge.
-import { formatSpan, formatTime, parseFrameId } from './moments.js';
+// Lets one tile stand for a whole video or document: its first frame or page that matches the filter, with a badge.
+import { countImages } from './api.js';
+import { attributesInFilter } from './filter_text.js';
+import { fileOfVideo, formatSpan, formatTime, parseFrameId } from './moments.js';
+import { sortAttribute } from './order.js';
+import { awaitImageDetails } from './thumbnails.js';
 import { pluralize } from './ui.js';
 
-/** Matches all frames and pages of a file but the first. It excludes live cameras, whose first frame expires. */
+export const FIRST_OF_FILE = 'omma.first_of_file';
+/** The attribute that marks duplicates which the user has hidden. */
+export const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 const LATER_PARTS = 'page > 1 and (exists(pages) or exists(end_second))';
-
-/** The attributes that all parts of a file share. `taken` is among them as long as it is compared with whole days. */
-const FILE_ATTRIBUTE = /^(bytes|camera|caption|duration|folder|format|keywords|pages|place|rating|taken|title|year)$/;
-const FILTER_KEYWORD = /^(and|or|not|in|exists|has|words|begins|with|within|k?m|of)$/i;
-const FILE_ORDERS = ['', 'id', 'taken', '-taken'];
+/** A filter or an order with one of these attributes asks for single frames or pages. */
+const PART_ATTRIBUTES = ['video', 'second', 'end_second', 'page', FIRST_OF_FILE];
 
 /**
- * Whether a listing shows one tile for each file. If its filter or order can tell the parts of a file apart, it shows
- * all parts, because a file would vanish if only its later parts matched.
- * @param {State} state
+ * Returns the ID of the file that an image is a part of, or else the image's own.
+ * @param {string} id
  */
-export function listsWholeFiles({ filter, order }) {
-  const withoutStrings = filter.replace(/(['"])(\\.|(?!\1)[^\\])*\1/g, ' ');
-  const words = withoutStrings.match(/[\p{L}_`][\w.:-]*/gu) ?? [];
-  return FILE_ORDERS.includes(order) && words.every((word) => FILE_ATTRIBUTE.test(word) || FILTER_KEYWORD.test(word));
+export function fileOf(id) {
+  const frame = parseFrameId(id);
+  return frame ? fileOfVideo(frame.video) : id.replace(/#page=\d+$/, '');
 }
 
 /**
- * Restricts a filter to one image of each file. A video keeps its tile if its first frame is a hidden duplicate,
- * because different videos often begin with the same frame.
- * @param {string} filter The user's filter, which may be empty.
- * @param {(filter: string) => string} excludeHidden Removes the duplicates whose kept copies also match a filter.
+ * Returns the ID of a document's page.
+ * @param {string} id The ID of any page.
+ * @param {number} page
  */
-export function firstPartsOnly(filter, excludeHidden) {
-  const firstParts = `not (${LATER_PARTS})${filter && ` and (${filter})`}`;
-  return `(${excludeHidden(firstParts)}) or (exists(end_second) and ${firstParts})`;
+export const pageId = (id, page) => (page === 1 ? fileOf(id) : `${fileOf(id)}#page=${page}`);
+
+/**
+ * Whether an image is a document's first page and no second one is stored, as after an upload or in an archive.
+ * @param {string} collection
+ * @param {string} id
+ */
+export const isOnlyPage = async (collection, id) =>
+  id === fileOf(id) && !(await awaitImageDetails(collection, pageId(id, 2))).all.page;
+
+/**
+ * Whether a listing shows one tile for each file, instead of one for each of its frames or pages.
+ * @param {State} state
+ */
+export const listsWholeFiles = (state) =>
+  ![...attributesInFilter(state.filter), sortAttribute(state)].some((name) => PART_ATTRIBUTES.includes(name));
+
+/**
+ * Keeps only the best of a document's pages that match by the same name, tag or other attribute. A page whose own text
+ * matches is always kept.
+ * @param {Hit[]} hits Best first.
+ * @param {Rest.Field[]} fields
+ */
+export function dropRepeatedPages(hits, fields) {
+  const ownTexts = ['page_text', ...fields.filter(({ kind }) => kind === 'text').map(({ name }) => name)];
+  const seen = new Set();
+  return hits.filter(({ id, matches = [] }) => {
+    if (parseFrameId(id) || !matches.length || matches.some(({ attribute }) => ownTexts.includes(attribute)))
+      return true;
+    // The words of a match in the ID may include the page number.
+    const key = JSON.stringify([fileOf(id), matches.map(({ attribute, words }) => attribute === 'id' || words)]);
+    const isFirst = !seen.has(key);
+    seen.add(key);
+    return isFirst;
+  });
+}
+
+/**
+ * Counts the files of a collection, and the hidden copies among them. `fileCount` is null if no file has several frames
+ * or pages.
+ * @param {string} collection
+ * @param {AbortSignal} signal
+ */
+export async function countFiles(collection, signal) {
+  /** @param {string} filter */
+  const count = async (filter) => (await countImages(collection, { filter }, { signal })).image_count;
+  const isHidden = `${HIDDEN_ATTRIBUTE} = true`;
+  const [laterPartCount, hiddenCount] = await Promise.all([count(LATER_PARTS), count(isHidden)]);
+  if (!laterPartCount) return { fileCount: null, hiddenCount };
+  return {
+    fileCount: await count(`${FIRST_OF_FILE} = true`),
+    hiddenCount: hiddenCount && (await count(`${FIRST_OF_FILE} = true and ${isHidden}`)),
+  };
 }
 
 /**
@@ -41,7 +91,7 @@ export function firstPartsOnly(filter, excludeHidden) {
 export function badgeText({ id, moment }, { duration, page, pages, live }, isWholeFile) {
   if (moment) return formatSpan(moment);
   const frame = parseFrameId(id);
-  if (frame && isWholeFile && page === 1 && !live) return duration ? formatTime(Number(duration)) : 'Video';
+  if (frame && isWholeFile && !live) return duration ? formatTime(Number(duration)) : 'Video';
   if (frame) return formatTime(frame.second, live === true);
   if (!(page && Number(pages) > 1)) return '';
   return isWholeFile ? pluralize(Number(pages), 'page') : `Page ${page} of ${pages}`;

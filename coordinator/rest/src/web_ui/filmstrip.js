@@ -1,4 +1,5 @@
 // A row of thumbnails in the viewer: the frames or the matching moments of a video, or the pages of a document.
+import { fileOf, isOnlyPage, pageId } from './file_tiles.js';
 import { getThumbnail } from './thumbnails.js';
 import { el } from './ui.js';
 
@@ -38,6 +39,7 @@ export class Filmstrip {
     const current = this.#buttons.get(currentId);
     if (!current) return;
     this.root.scrollLeft = current.offsetLeft - (this.root.clientWidth - current.offsetWidth) / 2;
+    this.root.scrollTop = current.offsetTop - (this.root.clientHeight - current.offsetHeight) / 2;
     if (hadFocus) current.focus({ preventScroll: true });
   }
 
@@ -60,16 +62,15 @@ export class Filmstrip {
  * @param {(id: string) => void} open
  */
 export async function showPages(anchor, { collection, id, pageCount }, open) {
-  const file = id.replace(/#page=\d+$/, '');
-  // Only the first page is stored if the document was uploaded through the API, or is in an archive.
-  if (id === file && !(await getThumbnail(collection, `${file}#page=2`).details).all.page) return;
+  if (await isOnlyPage(collection, id)) return;
 
+  const file = fileOf(id);
   const currentPage = Number(id.slice(`${file}#page=`.length)) || 1;
   const firstPage = Math.max(1, currentPage - STRIP_RADIUS);
   const lastPage = Math.min(pageCount, currentPage + STRIP_RADIUS);
   const items = [];
   for (let n = firstPage; n <= lastPage; n += 1) {
-    items.push({ id: n === 1 ? file : `${file}#page=${n}`, label: `${n}` });
+    items.push({ id: pageId(id, n), label: `${n}` });
   }
   const strip = new Filmstrip(collection, 'Pages', open);
   strip.root.classList.add('pages');

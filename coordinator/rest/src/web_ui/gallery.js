@@ -18,16 +18,16 @@ export class Gallery {
   }
 
   /**
-   * Preloads the first screenful of thumbnails. Returns false if a later call has superseded this one.
+   * Preloads the first screenful of thumbnails. `previous` is the state that a reloaded one replaces.
    * @param {LoadedState} state
+   * @param {LoadedState} [previous]
    */
-  async prepare(state) {
+  async prepare(state, previous) {
     // Results have a date histogram only if they are to be shown as a timeline.
     if (!state.results.dates) return this.grid.prepare(state.results.hits, nonNull(state.collection));
     const { open } = /** @type {typeof import('./timeline.js')} */ (await loadUiModule('timeline'));
     this.timeline ??= open($('#timeline'), this.actions);
-    await this.timeline.prepare(state);
-    return true;
+    return this.timeline.prepare(state, previous);
   }
 
   /**
@@ -47,7 +47,9 @@ export class Gallery {
    */
   show(state, hits, options) {
     const timeline = state.results.dates && this.timeline;
-    if (timeline) {
+    if (timeline === this.active && options.scroll === null) {
+      timeline.replace(state);
+    } else if (timeline) {
       this.clear(options.collection);
       this.active = timeline;
       $('#hits').hidden = true;

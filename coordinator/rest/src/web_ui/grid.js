@@ -1,11 +1,14 @@
 // The result grid. Rows are added from the top once their aspect ratios are known, so images never shift.
 //
 // A tile shows one hit. The panel is the search panel, which covers the grid's top left corner.
+import { keepTrying } from './api.js';
 import { nextFocusIndex } from './arrow_keys.js';
 import { drawBox } from './bounding_box.js';
+import { showRequestError } from './errors.js';
+import { showNotice } from './panel.js';
 import { layOutNextRow, layOutRowsBesidePanel } from './rows.js';
 import { describeKeywordMatches } from './text_matches.js';
-import { clearThumbnailQueue, getThumbnail } from './thumbnails.js';
+import { clearThumbnailQueue, getThumbnail, onImageChange } from './thumbnails.js';
 import { bindTile, createTile, initTileEvents } from './tiles.js';
 import { $, el, nonNull, sleep } from './ui.js';
 
@@ -19,7 +22,6 @@ const PRELOAD_COUNT = 60;
 const DEFAULT_ASPECT_RATIO = 4 / 3;
 const FIRST_LOAD_TIMEOUT_MS = 1500;
 const RELOAD_TIMEOUT_MS = 200;
-const RETRY_DELAY_MS = 3000;
 const HEADER_HEIGHT_PIXELS = 60;
 /** On a resize, the first tile that extends this far below the top of the window keeps its position on screen. */
 const HEADER_CLEARANCE_PIXELS = 80;
@@ -33,7 +35,7 @@ const MAX_STRETCH_FRACTION = 0.12;
  * @param {Hit[]} hits
  * @param {string} collection
  */
-export const preloadThumbnails = (hits, collection) =>
+const preloadThumbnails = (hits, collection) =>
   hits.slice(0, PRELOAD_COUNT).map((hit) => getThumbnail(collection, hit.id));
 
 export class Grid {
@@ -62,8 +64,12 @@ export class Grid {
   gap = 0;
   rowGap = 0;
   bottom = 0;
-  /** Incremented to invalidate asynchronous work that is still in progress. */
-  generation = 0;
+  /**
+   * Cancels the request for the next page. Null unless one has been made for `source`, and has not succeeded.
+   * @type {AbortController | null}
+   */
+  pageRequest = null;
+  isLayoutPending = false;
   animationFrameId = 0;
   hasShownHits = false;
 
@@ -86,25 +92,31 @@ export class Grid {
     const observer = new ResizeObserver(() => this.#onResize());
     observer.observe(this.container);
     observer.observe(panel);
+    // New content may have another aspect ratio.
+    onImageChange(({ id }, hasNewContent) => {
+      if (!hasNewContent || !this.tile(id) || this.isLayoutPending) return;
+      this.isLayoutPending = true;
+      requestAnimationFrame(() => {
+        this.isLayoutPending = false;
+        if (this.container.clientWidth) this.#layOutInPlace();
+      });
+    });
   }
 
   /**
-   * Waits briefly for the aspect ratios of the first hits, to avoid a second layout. Returns false if a later call has
-   * superseded this one.
+   * Waits briefly for the aspect ratios of the first hits, to avoid a second layout.
    * @param {Hit[]} hits
    * @param {string} collection
    */
   async prepare(hits, collection, timeout = this.hits.length ? RELOAD_TIMEOUT_MS : FIRST_LOAD_TIMEOUT_MS) {
-    const generation = ++this.generation;
     clearThumbnailQueue();
     const thumbnails = preloadThumbnails(hits, collection).map(({ ready }) => ready);
     await Promise.race([Promise.all(thumbnails), sleep(timeout)]);
-    return generation === this.generation;
   }
 
   /**
    * Shows hits, with a divider after the first `goodMatchCount`. Loads more from `source` as the user scrolls.
-   * If `scroll` is null, the scroll position is unchanged.
+   * If `scroll` is null, the user's place in the hits is kept.
    * @param {Hit[]} hits
    * @param {{
    *   collection: string,
@@ -117,15 +129,22 @@ export class Grid {
    */
   show(hits, { collection, captionAttribute, source, total = 0, goodMatchCount = hits.length, scroll = null }) {
     if (collection !== this.collection) this.tiles.clear();
+    const focusId = scroll === null ? this.hits[this.focusIndex]?.id : undefined;
+    this.pageRequest?.abort();
+    this.pageRequest = null;
     this.hits = hits;
     this.collection = collection;
     this.captionAttribute = captionAttribute;
     this.source = source;
     this.total = total;
     this.goodMatchCount = goodMatchCount;
-    this.focusIndex = 0;
+    this.focusIndex = Math.max(
+      0,
+      hits.findIndex(({ id }) => id === focusId),
+    );
     this.list.classList.toggle('captioned', Boolean(captionAttribute));
-    this.#layOut(scroll);
+    if (scroll === null) this.#layOutInPlace();
+    else this.#layOut(scroll);
     // Marks the first results for performance measurements.
     if (hits.length) performance.mark('images');
     this.hasShownHits ||= hits.length > 0;
@@ -173,13 +192,17 @@ export class Grid {
   }
 
   #onResize() {
-    if (!this.container.clientWidth || this.#sizeKey() === this.lastSizeKey) return;
+    if (this.container.clientWidth && this.#sizeKey() !== this.lastSizeKey) this.#layOutInPlace();
+  }
+
+  /** Lays out the grid again, and keeps the topmost visible tile where it is. */
+  #layOutInPlace() {
     const topTile = [...this.tiles.values()].find(
       (tile) => tile.isConnected && tile.getBoundingClientRect().bottom > HEADER_CLEARANCE_PIXELS,
     );
     const previousTop = topTile?.getBoundingClientRect().top;
     this.#layOut();
-    if (topTile && scrollY > 0) scrollBy(0, topTile.getBoundingClientRect().top - nonNull(previousTop));
+    if (topTile?.isConnected && scrollY > 0) scrollBy(0, topTile.getBoundingClientRect().top - nonNull(previousTop));
   }
 
   /** @param {number | null} scroll */
@@ -282,17 +305,29 @@ export class Grid {
     // Extrapolate the height of all expected hits from the height of those that have been placed.
     this.list.style.height = `${this.bottom * (this.placedCount ? expectedCount / this.placedCount : 1)}px`;
     this.list.style.backgroundPositionY = `${this.bottom}px`;
-    if (this.source.loadMore && !this.source.isLoading && this.hits.length - this.placedCount < LOOKAHEAD_HITS) {
+    if (this.source.loadMore && !this.pageRequest && this.hits.length - this.placedCount < LOOKAHEAD_HITS) {
       this.#loadMore(this.source);
     }
   }
 
   /** @param {Partial<Results>} source */
   async #loadMore(source) {
-    source.isLoading = true;
-    await source.loadMore?.().catch(() => sleep(RETRY_DELAY_MS));
-    source.isLoading = false;
-    if (source !== this.source) return;
+    this.pageRequest = new AbortController();
+    const { signal } = this.pageRequest;
+    let hasFailed = false;
+    /** @param {CaughtError} error */
+    const onRetry = (error) => {
+      hasFailed = true;
+      showRequestError(error);
+    };
+    try {
+      await keepTrying(async () => source.loadMore?.(signal), { signal, onRetry });
+    } catch (error) {
+      return showRequestError(/** @type {CaughtError} */ (error));
+    }
+
+    if (hasFailed) showNotice();
+    this.pageRequest = null;
     this.goodMatchCount = this.hits.length;
     this.#fillViewport();
   }
@@ -359,8 +394,10 @@ export class Grid {
    * @param {number} index
    */
   #renderTile(hit, index) {
-    const tile = this.tiles.get(hit.id) ?? createTile(this.collection, hit.id);
     const thumbnail = getThumbnail(this.collection, hit.id);
+    // While a tile was off the page, the cache may have replaced its image.
+    const previousTile = this.tiles.get(hit.id);
+    const tile = previousTile?.contains(thumbnail.image) ? previousTile : createTile(this.collection, hit.id);
     this.tiles.set(hit.id, tile);
     if (tile.hit !== hit && !thumbnail.isMissing) drawBox(nonNull($('.tile-button', tile)), hit, thumbnail.image);
     bindTile(tile, this.collection, hit, this.captionAttribute, this.source.hasWholeFiles);

@@ -1,15 +1,38 @@
-// Accepts image files by drag and drop, from the clipboard, or from the file picker.
-import { $, nonNull } from './ui.js';
+// Accepts files by drag and drop, from the clipboard, or from the file picker, to search with them or to upload them.
+import { $, loadUiModule, nonNull, showToast } from './ui.js';
 
 /** @param {DragEvent} event */
 const hasFiles = (event) => event.dataTransfer?.types.includes('Files');
 
+/** Whether files can only be meant for an upload: there is nothing to search, or the upload dialog is open. */
+const isUploadOnly = () => Boolean($('#search:not([hidden]) #panel.empty, #uploads[open]'));
+
+/** @param {(uploads: typeof import('./upload.js').uploads) => void} use */
+function withUploads(use) {
+  /** @type {Promise<typeof import('./upload.js')>} */ (loadUiModule('upload')).then(
+    ({ uploads }) => use(uploads),
+    ({ message }) => showToast(message),
+  );
+}
+
 /**
- * Installs the event handlers. `onFiles` is always called with at least one file.
- * @param {(files: File[]) => void} onFiles
+ * Returns the files and folders of a drop. They can only be read while its event is handled.
+ * @param {DataTransfer} dataTransfer
+ * @returns {DroppedItem[]}
  */
-export function initImageInput(onFiles) {
+const droppedItems = ({ items }) =>
+  [...items].flatMap((item) => {
+    const entry = item.webkitGetAsEntry();
+    return entry?.isDirectory ? entry : (item.getAsFile() ?? []);
+  });
+
+/**
+ * Installs the event handlers.
+ * @param {(file: File) => void} search
+ */
+export function initImageInput(search) {
   const overlay = $('#drop');
+  const uploadZone = $('#drop-upload');
   // `dragenter` and `dragleave` fire for every nested element. The drag has left the page when this count is 0 again.
   let dragDepth = 0;
   const hideOverlay = () => {
@@ -17,10 +40,23 @@ export function initImageInput(onFiles) {
     overlay.hidden = true;
   };
 
+  /** @param {DragEvent} event */
+  const isOverUploadZone = ({ clientY }) => !overlay.hidden && clientY >= uploadZone.offsetTop;
+
+  /**
+   * @param {DroppedItem[]} items
+   * @param {boolean} isUpload Whether the user has asked for an upload.
+   */
+  const accept = (items, isUpload = isUploadOnly()) => {
+    if (!items.length) return;
+    if (!isUpload && items.length === 1 && items[0] instanceof File) search(items[0]);
+    else withUploads((uploads) => uploads.add(items, { asksFirst: !isUpload }));
+  };
+
   addEventListener('dragenter', (event) => {
     if (!hasFiles(event)) return;
     dragDepth += 1;
-    $('p', overlay).textContent = $('#panel').classList.contains('empty') ? 'Drop to upload' : 'Drop to search';
+    $('#drop-search').hidden = isUploadOnly();
     overlay.hidden = false;
     if (dragDepth === 1) overlay.showPopover?.();
   });
@@ -33,29 +69,30 @@ export function initImageInput(onFiles) {
     if (!hasFiles(event)) return;
     event.preventDefault();
     nonNull(event.dataTransfer).dropEffect = 'copy';
+    overlay.classList.toggle('is-upload', isOverUploadZone(event));
   });
 
   addEventListener('drop', (event) => {
     if (!hasFiles(event)) return;
     event.preventDefault();
+    accept(droppedItems(nonNull(event.dataTransfer)), isUploadOnly() || isOverUploadZone(event));
     hideOverlay();
-    if (nonNull(event.dataTransfer).files.length) onFiles([...nonNull(event.dataTransfer).files]);
   });
 
   addEventListener('paste', (event) => {
     const files = [...(event.clipboardData?.files ?? [])];
-    if (!files.length) return;
-    event.preventDefault();
-    onFiles(files);
+    if (files.length) event.preventDefault();
+    accept(files);
   });
 
   const input = $('#file');
   input.addEventListener('change', () => {
-    const files = [...nonNull(input.files)];
+    accept([...nonNull(input.files)]);
     // Clear the input, so that picking the same file again fires another `change` event.
     input.value = '';
-    if (files.length) onFiles(files);
   });
+
+  $('#upload').addEventListener('click', () => withUploads((uploads) => uploads.open()));
 }
 
 export const openFilePicker = () => $('#file').click();

@@ -2,9 +2,8 @@
 //
 // A backfill job computes a new field for existing images. A job in the state `waiting` has caught up, and waits for
 // new images.
-import { controlJob, listJobs } from './api.js';
-import { CollectionPoller } from './poller.js';
-import { $, announce, el, formatDuration, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
+import { changeJob } from './job_actions.js';
+import { $, el, formatDuration, formatNumber, pluralize, setText, showToast } from './ui.js';
 
 const MAX_ENDED_JOBS = 3;
 
@@ -90,37 +89,13 @@ export class JobBanner {
   /** @type {Map<number, string> | null} */
   previousStates = null;
 
-  /**
-   * `onChange` is called when a job starts or changes state, and must resolve to the refreshed collection.
-   * @param {HTMLElement} root
-   * @param {(collection: string) => Promise<Rest.Collection | undefined>} onChange
-   */
-  constructor(root, onChange) {
+  /** @param {HTMLElement} root */
+  constructor(root) {
     this.root = root;
-    this.onChange = onChange;
-    /** @type {CollectionPoller<Rest.Job[]>} */
-    this.poller = new CollectionPoller({
-      request: listJobs,
-      onReset: () => this.#reset(),
-      onResponse: (jobs) => this.#update(jobs),
-    });
   }
 
-  /** @param {Maybe<string>} collection */
-  track(collection) {
-    this.poller.track(collection);
-  }
-
-  #reset() {
-    this.previousStates = null;
-    this.root.hidden = true;
-  }
-
-  /**
-   * Shows the newest active job, and returns whether there is one.
-   * @param {Rest.Job[] | null} jobs
-   */
-  #update(jobs) {
+  /** @param {{ jobs: Rest.Job[] | null, info?: Rest.Collection }} catalog */
+  show({ jobs, info: collectionInfo }) {
     const job = jobs?.find((item) => isActive(item) && item.state !== 'queued');
     this.root.hidden = !job;
     if (job) {
@@ -128,17 +103,12 @@ export class JobBanner {
       setText($('span', this.root), describeProgress(job).join(', '));
       updateProgressBar($('progress', this.root), job);
     }
-    if (jobs) this.#reportChanges(jobs);
-    return Boolean(job);
-  }
 
-  /** @param {Rest.Job[]} jobs */
-  async #reportChanges(jobs) {
     const { previousStates } = this;
-    this.previousStates = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
-    const changedJobs = previousStates ? jobs.filter(({ job_id: id, state }) => previousStates.get(id) !== state) : [];
-    const collectionInfo = changedJobs.length ? await this.onChange(nonNull(this.poller.collection)) : null;
-    const completedJob = changedJobs.find(({ field, state }) => field && state === 'done');
+    this.previousStates = jobs && new Map(jobs.map(({ job_id: id, state }) => [id, state]));
+    const completedJob =
+      previousStates &&
+      jobs?.find(({ job_id: id, field, state }) => field && state === 'done' && previousStates.get(id) !== state);
     if (!completedJob) return;
 
     // `source` says what computes the field. The source `map` places each image on a 2D map of the collection.
@@ -156,27 +126,29 @@ export class JobBanner {
   }
 }
 
+/**
+ * Whether a job is a canceled backfill that no later job has taken over.
+ * @param {Rest.Job} job
+ * @param {Rest.Job[]} jobs Newest first.
+ */
+const isStoppedBackfill = (job, jobs) =>
+  job.kind === 'backfill' &&
+  job.state === 'cancelled' &&
+  job === jobs.find(({ collection, field }) => collection === job.collection && field === job.field);
+
 /** Lists the jobs of all collections. Rows are updated in place, so that their buttons keep the focus. */
 export class JobList {
   /** @type {Map<number, HTMLElement>} */
   rows = new Map();
   list = el('ul', { className: 'nodes' });
-
-  /**
-   * `onChange` is called after the user pauses, resumes or cancels a job.
-   * @param {() => void} onChange
-   */
-  constructor(onChange) {
-    this.onChange = onChange;
-    this.root = el('section', { className: 'jobs', hidden: true }, el('h2', {}, 'Jobs'), this.list);
-  }
+  root = el('section', { className: 'jobs', hidden: true }, el('h2', {}, 'Jobs'), this.list);
 
   /** @param {Rest.Job[]} jobs */
   show(jobs) {
     const endedJobs = jobs.filter(hasEnded).slice(0, MAX_ENDED_JOBS);
     const visibleJobs = jobs.filter((job) => !hasEnded(job) || endedJobs.includes(job));
     this.root.hidden = !visibleJobs.length;
-    this.rows = new Map(visibleJobs.map((job) => [job.job_id, this.#renderRow(job)]));
+    this.rows = new Map(visibleJobs.map((job) => [job.job_id, this.#renderRow(job, isStoppedBackfill(job, jobs))]));
 
     /** @type {Element[]} */
     const rows = [...this.rows.values()];
@@ -188,8 +160,11 @@ export class JobList {
     }
   }
 
-  /** @param {Rest.Job} job */
-  #renderRow(job) {
+  /**
+   * @param {Rest.Job} job
+   * @param {boolean} canRestart
+   */
+  #renderRow(job, canRestart) {
     const row =
       this.rows.get(job.job_id) ??
       el(
@@ -213,22 +188,17 @@ export class JobList {
     );
 
     updateProgressBar($('progress', row), job);
-    if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
-    $('.actions', row).hidden = hasEnded(job);
-
-    const toggleAction = ['paused', 'failed'].includes(job.state) ? 'Resume' : 'Pause';
+    const toggleAction = ['paused', 'failed', 'cancelled'].includes(job.state) ? 'Resume' : 'Pause';
     for (const [i, action] of [toggleAction, 'Cancel'].entries()) {
       const button = row.querySelectorAll('button')[i];
+      const isAvailable = !hasEnded(job) || (canRestart && action === 'Resume');
+      if (!isAvailable && button === document.activeElement) row.focus();
       setText(button, action);
+      button.hidden = !isAvailable;
       button.ariaLabel = `${action}: ${jobTitle(job)}, ${job.collection}`;
-      button.onclick = () =>
-        controlJob(job.job_id, action.toLowerCase())
-          .then(
-            ({ state }) => announce(`The job is ${state}.`),
-            ({ message }) => showToast(message),
-          )
-          .then(this.onChange);
+      button.onclick = () => changeJob(job, jobTitle(job), action.toLowerCase());
     }
+    $('.actions', row).hidden = hasEnded(job) && !canRestart;
     return row;
   }
 }

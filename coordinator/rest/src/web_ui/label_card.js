@@ -10,14 +10,20 @@ import { el, formatValue } from './ui.js';
 export const formatLabel = (value) => formatValue(primaryLabel(value));
 
 /**
- * Loads an image's thumbnail. If the server has the original, it replaces the thumbnail later.
+ * Loads an image's thumbnail. If the server has the original, it replaces the thumbnail later. Returns `shown` if that
+ * is the same image with the same content.
  * @param {string} collection
  * @param {string} id
+ * @param {ChildNode | null} shown
  */
-export async function loadImage(collection, id) {
+export async function loadImage(collection, id, shown) {
   const thumbnail = getThumbnail(collection, id);
-  await thumbnail.details;
-  const image = el('img', { referrerPolicy: 'no-referrer', src: thumbnail.image.src || null, alt: id });
+  await thumbnail.ready;
+  const content = `${id} ${thumbnail.content}`;
+  if (shown instanceof HTMLElement && shown.dataset.content === content) return shown;
+
+  const src = thumbnail.image.src || null;
+  const image = el('img', { referrerPolicy: 'no-referrer', src, alt: id, 'data-content': content });
   fetchOriginal(collection, id, thumbnail.aspectRatio ?? 1).then(
     (url) => {
       if (url) image.src = url;

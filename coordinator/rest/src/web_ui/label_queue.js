@@ -1,9 +1,10 @@
-// Lists the images whose labels may be wrong, and stores the user's decisions.
+// Lists the images whose labels may be wrong, and turns the user's decisions into edits.
 //
 // A decision sets the attribute `<label attribute>_reviewed` to the resulting label. The Python client follows the same
 // convention. If the label changes later, the two values differ, and the image needs a review again.
-import { ApiError, auth, collectionPath, fetchJson, jsonPost, listImages, quoteAttribute, quoteString } from './api.js';
-import { updateCachedAttributes } from './thumbnails.js';
+import { auth, collectionPath, fetchJson, jsonPost, listImages, quoteAttribute } from './api.js';
+import { pickValues } from './attribute_edits.js';
+import { dataVersion } from './live.js';
 
 /** @typedef {'accept' | 'keep'} Decision */
 /**
@@ -51,6 +52,9 @@ export class LabelQueue {
   issues = [];
   hasMore = true;
   pageToken = '';
+  pageCount = 0;
+  /** The data version from before the first page was requested. */
+  version = dataVersion();
 
   /**
    * @param {string} collection
@@ -73,54 +77,70 @@ export class LabelQueue {
    * @param {number} index
    */
   async loadThrough(index) {
-    const score = `${this.field.name}.score`;
-    while (this.hasMore && index >= this.issues.length) {
-      const page = await listImages(this.collection, {
-        filter: `${quoteAttribute(score)} > ${MIN_SCORE}`,
-        order_by: `-${score}`,
-        page_size: PAGE_SIZE,
-        page_token: this.pageToken,
-      });
-      // A filter cannot compare two attributes, so the reviewed images are dropped here.
-      this.issues.push(...page.images.flatMap((image) => this.#toIssue(image) ?? []));
-      this.pageToken = page.next_page_token;
-      this.hasMore = Boolean(this.pageToken);
-    }
+    while (this.hasMore && index >= this.issues.length) await this.#loadPage();
   }
 
   /**
-   * Stores a decision. Without a decision, restores the attributes from before the review. Fails if another client has
-   * changed the label in the meantime.
-   * @param {LabelIssue} issue
-   * @param {Decision | undefined} decision
+   * Loads the list again. The issues that remain keep their order, as do those that the user has decided.
+   * @param {AbortSignal} signal
    */
-  async save(issue, decision) {
-    const { labelAttribute, reviewedAttribute } = this;
-    const label = resultingLabel(issue, decision);
-    const values = { [reviewedAttribute]: decision ? label : issue.attributes[reviewedAttribute] };
-    if (decision === 'accept') values[labelAttribute] = label;
-    else if (issue.decision === 'accept') values[labelAttribute] = issue.attributes[labelAttribute];
+  async reload(signal) {
+    const next = new LabelQueue(this.collection, this.field);
+    while (next.hasMore && (next.pageCount < this.pageCount || !next.openCount)) await next.#loadPage(signal);
 
-    const set = Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
-    const remove = Object.keys(values).filter((name) => values[name] === undefined);
-    // The new label is also allowed, so that the request can be repeated if its response is lost.
-    const condition = `${this.#hasLabel(resultingLabel(issue, issue.decision))} or ${this.#hasLabel(label)}`;
-    await this.#update({ id: issue.id, set, remove, condition });
-
-    issue.decision = decision;
-    updateCachedAttributes(this.collection, [issue.id], set, remove);
+    const current = new Map(next.issues.map((issue) => [issue.id, issue]));
+    const remaining = this.issues.flatMap((issue) => current.get(issue.id) ?? (issue.decision ? issue : []));
+    next.issues = [...new Set([...remaining, ...next.issues])];
+    return next;
   }
 
-  /** Whether the API key lacks write permission. The API does not list a key's roles, so this tries a no-op update. */
-  async isReadOnly() {
+  /**
+   * Returns the edit that stores a decision.
+   * @param {LabelIssue} issue
+   * @param {Decision} decision
+   * @returns {import('./attribute_edits.js').Edit}
+   */
+  toEdit(issue, decision) {
+    const { labelAttribute, reviewedAttribute } = this;
+    /** @param {Decision | undefined} decision */
+    const valuesAfter = (decision) => ({
+      ...pickValues(issue.attributes, [labelAttribute, reviewedAttribute]),
+      ...(decision && { [reviewedAttribute]: resultingLabel(issue, decision) }),
+      ...(decision === 'accept' && { [labelAttribute]: resultingLabel(issue, decision) }),
+    });
+    return { id: issue.id, from: valuesAfter(issue.decision), to: valuesAfter(decision) };
+  }
+
+  /**
+   * Whether the API key lacks write permission. The API does not list a key's roles, so this tries an update whose
+   * precondition never holds.
+   * @param {AbortSignal} signal
+   */
+  async isReadOnly(signal) {
     const [issue] = this.issues;
     if (!auth.key || !issue) return false;
-    const hasLabel = this.#hasLabel(issue.label);
-    const update = { id: issue.id, remove: [this.reviewedAttribute], condition: `${hasLabel} and not ${hasLabel}` };
-    return await this.#update(update).then(
+    const update = { id: issue.id, remove: [this.reviewedAttribute], condition: 'exists(x) and not exists(x)' };
+    return await fetchJson(
+      collectionPath(this.collection, '/update'),
+      jsonPost({ updates: [update] }, { signal }),
+    ).then(
       () => false,
-      ({ status }) => status === 403,
+      (error) => (error.isRetryable ? Promise.reject(error) : error.status === 403),
     );
+  }
+
+  /** @param {AbortSignal} [signal] */
+  async #loadPage(signal) {
+    const score = `${this.field.name}.score`;
+    const filter = `${quoteAttribute(score)} > ${MIN_SCORE}`;
+    const options = { filter, order_by: `-${score}`, page_size: PAGE_SIZE, page_token: this.pageToken };
+    const page = await listImages(this.collection, options, signal);
+    const listedIds = new Set(this.issues.map(({ id }) => id));
+    // A filter cannot compare two attributes, so the reviewed images are dropped here.
+    this.issues.push(...page.images.flatMap((image) => (listedIds.has(image.id) ? [] : (this.#toIssue(image) ?? []))));
+    this.pageCount += 1;
+    this.pageToken = page.next_page_token;
+    this.hasMore = Boolean(this.pageToken);
   }
 
   /**
@@ -135,25 +155,5 @@ export class LabelQueue {
     const reviewedLabel = primaryLabel(values[this.reviewedAttribute]);
     if (label === undefined || [suggestion, reviewedLabel].includes(primaryLabel(label))) return null;
     return { id, attributes, label, suggestion, score: Number(values[`${this.field.name}.score`]) };
-  }
-
-  /**
-   * Returns a filter for the images with this label.
-   * @param {Rest.Value} value
-   */
-  #hasLabel(value) {
-    const label = primaryLabel(value);
-    return `${quoteAttribute(this.labelAttribute)} = ${typeof label === 'string' ? quoteString(label, "'") : label}`;
-  }
-
-  /** @param {{ id: string, set?: Rest.Attributes, remove: string[], condition: string }} update */
-  async #update(update) {
-    /** @type {{ results: { error?: Rest.ErrorStatus }[] }} */
-    const { results } = await fetchJson(collectionPath(this.collection, '/update'), jsonPost({ updates: [update] }));
-    const [{ error }] = results;
-    if (error?.reason === 'CONDITION_NOT_MET') {
-      throw new ApiError('Someone else has changed this label. Reload the page to see it.', error);
-    }
-    if (error) throw new ApiError(`The label could not be saved: ${error.message}.`, error);
   }
 }

@@ -1,18 +1,61 @@
 // Reviews labels one image at a time, with buttons or keyboard shortcuts.
+import { auth } from './api.js';
+import { applyEdits } from './attribute_edits.js';
 import { formatLabel, loadImage, renderComparison } from './label_card.js';
-import { shortcutButton } from './shortcut_button.js';
-import { getThumbnail } from './thumbnails.js';
+import { dataVersion, LiveQuery } from './live.js';
+import { isNavigationKey, shortcutButton } from './shortcut_button.js';
+import { getThumbnail, onImageChange } from './thumbnails.js';
 import { announce, el, formatNumber, pluralize, setText } from './ui.js';
+import { UndoHistory } from './undo.js';
 
-/** @import { Decision, LabelQueue } from './label_queue.js' */
+/** @import { Edit } from './attribute_edits.js' */
+/** @import { Decision, LabelIssue, LabelQueue } from './label_queue.js' */
 
 const PRELOAD_COUNT = 5;
+const MAX_UNDO_STEPS = 1000;
+const CONFLICT_MESSAGE = 'Someone else has changed this label, or its image.';
+
+/**
+ * `issue` is a copy from before the decision.
+ * @type {UndoHistory<{ collection: string, fieldId: number, issue: LabelIssue, edits: Edit[] }>}
+ */
+const undoHistory = new UndoHistory(MAX_UNDO_STEPS);
+
+/**
+ * Returns a text that changes whenever an issue would be shown differently.
+ * @param {LabelIssue | undefined} issue
+ */
+const issueKey = (issue) => issue && [issue.id, formatLabel(issue.label), formatLabel(issue.suggestion)].join('\n');
+
+/**
+ * @param {string} title
+ * @param {string} text
+ */
+const placeholder = (title, text) => el('div', { className: 'placeholder' }, el('h2', {}, title), el('p', {}, text));
 
 export class LabelReview {
   index = 0;
-  /** @type {{ index: number, previousDecision?: Decision }[]} */
-  undoStack = [];
+  /**
+   * Set if someone else has changed the issue on the screen. The review then stops before the one at `index`, so that
+   * a key press cannot decide an issue that the user has not seen.
+   */
+  isInterrupted = false;
+  isOpen = false;
   isReadOnly = false;
+  /**
+   * The API key that `isReadOnly` is about.
+   * @type {string | null}
+   */
+  checkedKey = null;
+  hasLoadError = false;
+  live = new LiveQuery({
+    load: (signal) => this.#load(signal),
+    onData: (queue) => this.#replaceQueue(queue),
+    onError: (error) => {
+      if (error || this.hasLoadError) this.showError(error?.message ?? '');
+      this.hasLoadError = Boolean(error);
+    },
+  });
   title = el('h1', {}, 'Loading labels…');
   subtitle = el('p');
   figure = el('div', { className: 'label-image' });
@@ -28,7 +71,7 @@ export class LabelReview {
     a: this.#createButton('A', 'Accept', () => this.#decide('accept'), 'key primary'),
     u: this.#createButton('U', 'Undo', () => this.#undo()),
     p: this.#createButton('P', 'Previous', () => this.#show(this.index - 1)),
-    n: this.#createButton('N', 'Next', () => this.#show(this.index + 1)),
+    n: this.#createButton('N', 'Next', () => this.#show(this.isInterrupted ? this.index : this.index + 1)),
   };
   panel = el(
     'div',
@@ -41,18 +84,39 @@ export class LabelReview {
   root = el('section', { id: 'label-review' }, el('hgroup', {}, this.title, this.subtitle), this.figure, this.panel);
 
   /**
-   * `onChange` is called after attributes have changed. `showError` hides the error if the message is empty.
+   * `showError` hides the error if the message is empty.
    * @param {LabelQueue} queue
-   * @param {{ onChange(): void, showError(message: string): void }} listener
+   * @param {(message: string) => void} showError
    */
-  constructor(queue, listener) {
+  constructor(queue, showError) {
     this.queue = queue;
-    this.listener = listener;
-    this.#run(async () => {
-      await queue.loadThrough(0);
-      this.isReadOnly = await queue.isReadOnly();
-      await this.#show(0);
+    this.showError = showError;
+    onImageChange(({ id }, hasNewContent) => {
+      if (this.isOpen && hasNewContent && id === this.#issue?.id) this.#render();
     });
+  }
+
+  /** Shows the review where the user has left it, and follows changes. */
+  open() {
+    if (this.isOpen) return;
+    this.isOpen = true;
+    this.root.hidden = false;
+    if (!this.isBusy) this.live.start();
+  }
+
+  close() {
+    this.isOpen = false;
+    this.root.hidden = true;
+    this.live.stop();
+  }
+
+  get isBusy() {
+    return this.root.ariaBusy === 'true';
+  }
+
+  get #lastStep() {
+    const step = undoHistory.last;
+    return step?.fieldId === this.queue.field.id ? step : undefined;
   }
 
   /**
@@ -63,7 +127,7 @@ export class LabelReview {
     const name = { ArrowLeft: 'p', ArrowRight: 'n' }[key] ?? key.toLowerCase();
     const button = this.buttons[name];
     // Holding a key must not change the labels of images that the user has not seen.
-    if (!repeat || name === 'p' || name === 'n') button?.click();
+    if (!repeat || isNavigationKey(name)) button?.click();
     return Boolean(button);
   }
 
@@ -86,21 +150,62 @@ export class LabelReview {
    * @param {() => Promise<void>} action
    */
   async #run(action) {
-    if (this.root.ariaBusy === 'true') return;
+    if (this.isBusy) return;
     this.root.ariaBusy = 'true';
-    this.listener.showError('');
-    await action().catch(({ message }) => this.listener.showError(message));
+    this.live.stop();
+    this.showError('');
+    await action().catch(({ message }) => this.showError(message));
     this.root.ariaBusy = 'false';
+    if (this.isOpen) this.live.start();
+  }
+
+  /** @param {AbortSignal} signal */
+  async #load(signal) {
+    const isCurrent = this.queue.pageCount > 0 && this.queue.version === dataVersion();
+    const queue = isCurrent ? this.queue : await this.queue.reload(signal);
+    const { key } = auth;
+    if (key !== this.checkedKey && queue.issues.length) {
+      this.isReadOnly = await queue.isReadOnly(signal);
+      this.checkedKey = key;
+    }
+    return queue;
+  }
+
+  /** @param {LabelQueue} queue */
+  #replaceQueue(queue) {
+    const shown = this.queue.issues.at(this.index);
+    const passedIds = new Set(this.queue.issues.slice(0, this.index).map(({ id }) => id));
+    this.queue = queue;
+    this.index = queue.issues.filter(({ id }) => passedIds.has(id)).length;
+
+    const current = queue.issues.at(this.index);
+    if (shown && !this.isInterrupted && issueKey(shown) !== issueKey(current)) {
+      this.isInterrupted = true;
+      this.showError(CONFLICT_MESSAGE);
+    }
+    this.#render();
+    if (current && !shown) this.#announce();
+  }
+
+  /**
+   * Applies the edits of one image. Returns their inverse, or null if someone else has changed the image.
+   * @param {Edit[]} edits
+   */
+  async #save(edits) {
+    const { skippedCount, inverse, error } = await applyEdits(this.queue.collection, edits);
+    if (error) throw error;
+    return skippedCount ? null : [...inverse.values()];
   }
 
   /** @param {Decision} decision */
   async #decide(decision) {
     const { index, queue } = this;
-    const issue = queue.issues[index];
-    const previousDecision = issue.decision;
-    await queue.save(issue, decision);
-    this.undoStack.push({ index, previousDecision });
-    this.listener.onChange();
+    const issue = this.#issue;
+    if (!issue) return;
+    const edits = await this.#save([queue.toEdit(issue, decision)]);
+    if (!edits) throw new Error(CONFLICT_MESSAGE);
+    undoHistory.push({ collection: queue.collection, fieldId: queue.field.id, issue: { ...issue }, edits });
+    issue.decision = decision;
 
     const label = formatLabel(issue.label);
     const suggestion = formatLabel(issue.suggestion);
@@ -108,11 +213,17 @@ export class LabelReview {
   }
 
   async #undo() {
-    const { index, previousDecision } = this.undoStack[this.undoStack.length - 1];
-    await this.queue.save(this.queue.issues[index], previousDecision);
-    this.undoStack.pop();
-    this.listener.onChange();
-    await this.#show(index, 'Undone.');
+    const step = this.#lastStep;
+    if (!step) return;
+    const isUndone = await this.#save(step.edits);
+    undoHistory.remove(step);
+    if (!isUndone) throw new Error(`Not undone. ${CONFLICT_MESSAGE}`);
+
+    const { issues } = this.queue;
+    const index = issues.findIndex(({ id }) => id === step.issue.id);
+    if (index < 0) issues.unshift(step.issue);
+    else issues[index] = step.issue;
+    await this.#show(Math.max(index, 0), 'Undone.');
   }
 
   /**
@@ -120,30 +231,45 @@ export class LabelReview {
    * @param {number} index
    */
   async #show(index, outcome = '') {
-    const { queue } = this;
-    await queue.loadThrough(index);
-    for (const { id } of queue.issues.slice(index, index + PRELOAD_COUNT)) getThumbnail(queue.collection, id);
-    const issue = queue.issues.at(index);
-    this.figure.replaceChildren(issue ? await loadImage(queue.collection, issue.id) : this.#renderEnd());
-
+    await this.queue.loadThrough(index);
     this.index = index;
-    this.panel.hidden = !queue.issues.length;
-    this.comparison.replaceChildren(...(issue ? renderComparison(issue) : []));
+    this.isInterrupted = false;
+    await this.#render();
     setText(this.lastAction, outcome);
+    this.#announce(outcome);
+  }
+
+  get #issue() {
+    return this.isInterrupted ? undefined : this.queue.issues.at(this.index);
+  }
+
+  async #render() {
+    const { queue, index } = this;
+    const issue = this.#issue;
+    for (const { id } of queue.issues.slice(index, index + PRELOAD_COUNT)) getThumbnail(queue.collection, id);
+    const image = issue ? await loadImage(queue.collection, issue.id, this.figure.firstChild) : this.#renderEnd();
+    if (queue !== this.queue || issue !== this.#issue) return;
+
+    if (image !== this.figure.firstChild) this.figure.replaceChildren(image);
+    this.panel.hidden = !queue.issues.length && !this.#lastStep;
+    this.comparison.replaceChildren(...(issue ? renderComparison(issue) : []));
+    this.root.ariaBusy ??= 'false';
     this.#updateSummary();
     this.#updateButtons();
+  }
 
+  #announce(outcome = '') {
+    const issue = this.#issue;
     const labels = issue && `Label: ${formatLabel(issue.label)}. Suggestion: ${formatLabel(issue.suggestion)}.`;
     announce(`${outcome} ${labels ?? this.title.textContent}`);
   }
 
   #renderEnd() {
-    const { openCount } = this.queue;
-    const title = openCount ? 'End of the list' : 'All done';
-    const text = openCount
-      ? `${pluralize(openCount, 'label is', 'labels are')} still unreviewed.`
-      : 'No likely mistakes are left among the labels that were checked.';
-    return el('div', { className: 'placeholder' }, el('h2', {}, title), el('p', {}, text));
+    const { openCount, issues } = this.queue;
+    if (this.index < issues.length) return placeholder('This image has changed', 'Press Next to continue.');
+    return openCount
+      ? placeholder('End of the list', `${pluralize(openCount, 'label is', 'labels are')} still unreviewed.`)
+      : placeholder('All done', 'No likely mistakes are left among the labels that were checked.');
   }
 
   #updateSummary() {
@@ -156,12 +282,12 @@ export class LabelReview {
 
     setText(this.title, `${openCount ? remaining : 'No labels'} to review`);
     setText(this.subtitle, `Suggestions for “${labelAttribute}” come from similar images. ${note}`);
-    setText(this.position, this.index < issues.length ? `${formatNumber(this.index + 1)} of ${total}` : '');
+    setText(this.position, this.#issue ? `${formatNumber(this.index + 1)} of ${total}` : '');
   }
 
   #updateButtons() {
-    const hasIssue = this.index < this.queue.issues.length;
-    const enabledByKey = { k: hasIssue, a: hasIssue, n: hasIssue, p: this.index > 0, u: this.undoStack.length > 0 };
+    const hasNext = this.index < this.queue.issues.length;
+    const enabledByKey = { k: this.#issue, a: this.#issue, n: hasNext, p: this.index > 0, u: this.#lastStep };
     // Use `aria-disabled`, because a disabled button would lose the focus.
     for (const [key, isEnabled] of Object.entries(enabledByKey)) this.buttons[key].ariaDisabled = `${!isEnabled}`;
     for (const key of ['k', 'a', 'u']) this.buttons[key].hidden = this.isReadOnly;

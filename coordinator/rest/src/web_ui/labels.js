@@ -3,9 +3,9 @@ import { listImages } from './api.js';
 import { FieldSetup } from './field_setup.js';
 import { LabelQueue } from './label_queue.js';
 import { LabelReview } from './label_review.js';
-import { $, el, eventTarget, setText } from './ui.js';
+import { LiveQuery } from './live.js';
+import { $, el, eventTarget, nonNull, setText } from './ui.js';
 
-const TITLE = 'Labels – Omma';
 /** The number of images whose attribute names are offered as the label attribute. */
 const ATTRIBUTE_SAMPLE_SIZE = 100;
 /** Attributes that usually hold labels, most likely first. */
@@ -29,31 +29,29 @@ class LabelsView {
   collection = null;
   /** @type {LabelReview | null} */
   review = null;
-  hasSuggestedAttributes = false;
-  previousTitle = '';
+  isSuggesting = false;
+  suggestions = new LiveQuery({
+    load: (signal) =>
+      listImages(nonNull(this.collection), { order: 'shuffled', page_size: ATTRIBUTE_SAMPLE_SIZE }, signal),
+    onData: ({ images }) => this.#suggestAttributes(labelAttributes(images)),
+  });
   errorMessage = el('p', { className: 'error-message', role: 'alert', hidden: true });
   attributeOptions = el('datalist', { id: 'label-attributes' });
   attributeInput = el('input', { id: 'label-attribute', placeholder: 'label', autocapitalize: 'off' });
 
-  /**
-   * `onChange` is called after attributes have changed.
-   * @param {HTMLElement} root
-   * @param {() => void} onChange
-   */
-  constructor(root, onChange) {
+  /** @param {HTMLElement} root */
+  constructor(root) {
     this.root = root;
-    this.onChange = onChange;
     this.attributeInput.setAttribute('list', this.attributeOptions.id);
     this.setup = new FieldSetup(this.#describeField(), {
       onFieldStatus: (field, _, isRunning) => this.#onFieldStatus(field, isRunning),
-      onError: ({ message }) => this.#showError(message),
     });
     root.replaceChildren(this.errorMessage, this.setup.prompt, this.setup.progress);
 
     addEventListener('keydown', (event) => {
       const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
       if (hasModifier || eventTarget(event).matches('input, select') || $('dialog[open]')) return;
-      if (this.review?.handleKey(event)) event.preventDefault();
+      if (this.review?.isOpen && this.review.handleKey(event)) event.preventDefault();
     });
   }
 
@@ -65,19 +63,17 @@ class LabelsView {
     if (collection === this.collection && fieldName === this.setup.fieldName) return;
     this.leave();
     this.collection = collection;
-    this.previousTitle = document.title;
-    document.title = TITLE;
     this.#showError(collection ? '' : 'There are no collections yet. Add some labeled images first.');
     this.setup.track(collection, fieldName);
   }
 
   leave() {
-    if (document.title === TITLE) document.title = this.previousTitle;
     this.collection = null;
-    this.hasSuggestedAttributes = false;
     this.attributeInput.value = '';
+    this.attributeOptions.replaceChildren();
     this.setup.track(null);
-    this.#closeReview();
+    this.#setSuggesting(false);
+    this.review?.close();
   }
 
   /** @returns {import('./field_setup.js').FieldDescription} */
@@ -101,45 +97,32 @@ class LabelsView {
    * @param {boolean} isRunning
    */
   #onFieldStatus(field, isRunning) {
-    const { collection, review } = this;
+    const { collection } = this;
     if (!collection) return;
-    if (!field) {
-      this.#closeReview();
-      if (!this.hasSuggestedAttributes) this.#suggestAttributes(collection);
-      return;
-    }
-
-    // Never replace a list that the user is working through.
-    if (review?.queue.field.id === field.id && review.queue.issues.length) return;
+    this.#setSuggesting(!field);
     // The ranking is incomplete until the field's first backfill has finished.
-    if (isRunning && field.state !== 'ready') return this.#closeReview();
-    // An empty list is loaded again only if it failed to load, or if more images may have been checked.
-    if (review?.queue.hasMore === false && review.queue.field.image_count === field.image_count) return;
+    if (!field || (isRunning && field.state !== 'ready')) return this.review?.close();
 
-    this.#closeReview();
-    this.review = new LabelReview(new LabelQueue(collection, field), {
-      onChange: this.onChange,
-      showError: (message) => this.#showError(message),
-    });
-    this.root.append(this.review.root);
+    if (this.review?.queue.collection !== collection || this.review.queue.field.id !== field.id) {
+      this.review?.close();
+      this.review?.root.remove();
+      this.review = new LabelReview(new LabelQueue(collection, field), (message) => this.#showError(message));
+      this.root.append(this.review.root);
+    }
+    this.review.open();
   }
 
-  #closeReview() {
-    this.review?.root.remove();
-    this.review = null;
+  /** @param {boolean} isSuggesting */
+  #setSuggesting(isSuggesting) {
+    if (!isSuggesting) this.suggestions.stop();
+    else if (!this.isSuggesting) this.suggestions.start();
+    this.isSuggesting = isSuggesting;
   }
 
-  /** @param {string} collection */
-  async #suggestAttributes(collection) {
-    this.hasSuggestedAttributes = true;
-    const page = await listImages(collection, { order: 'shuffled', page_size: ATTRIBUTE_SAMPLE_SIZE }).catch(
-      () => null,
-    );
-    if (!page || collection !== this.collection) return;
-
-    const names = labelAttributes(page.images);
+  /** @param {string[]} names */
+  #suggestAttributes(names) {
+    if (!this.attributeOptions.firstChild) this.attributeInput.value ||= names[0] ?? '';
     this.attributeOptions.replaceChildren(...names.map((value) => el('option', { value })));
-    this.attributeInput.value ||= names[0] ?? '';
     this.setup.updateCommand();
   }
 
@@ -150,8 +133,5 @@ class LabelsView {
   }
 }
 
-/**
- * @param {HTMLElement} root
- * @param {() => void} onChange
- */
-export const open = (root, onChange) => new LabelsView(root, onChange);
+/** @param {HTMLElement} root */
+export const open = (root) => new LabelsView(root);

@@ -3,10 +3,13 @@
 // Each image is a point in a 2D projection of the embeddings. A background job places images on the map: it computes
 // their coordinates, and stores them in the collection's map field. Only a sample of the points is loaded:
 // `samples.overview` covers the whole map with the user's filter applied, and `samples.unfiltered` covers it without.
+import { partsNoun, withOrigin } from './attributes.js';
+import { catalog } from './catalog.js';
 import { FieldSetup } from './field_setup.js';
-import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
+import { dataVersion, LiveQuery } from './live.js';
+import { boundingArea, containsArea, containsPoint, FULL_MAP } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
-import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
+import { buildColoring, formatCompact } from './map_colors.js';
 import { Gestures } from './map_gestures.js';
 import { selectInside } from './map_lasso.js';
 import { findClusters } from './map_layout.js';
@@ -14,10 +17,10 @@ import { PointSamples } from './map_samples.js';
 import { SelectionGrid } from './map_selection.js';
 import { Sidebar } from './map_sidebar.js';
 import { MapDataSource } from './map_source.js';
-import { Preview, createToolbar } from './map_tools.js';
-import { MIN_GOOD_MATCH_RELEVANCE, hasQuery } from './query.js';
-import { selection } from './selection.js';
-import { el, pluralize, showToast } from './ui.js';
+import { createToolbar, Preview } from './map_tools.js';
+import { hasQuery, isMatch } from './query.js';
+import { deletionCheck, selection } from './selection.js';
+import { el, nonNull, pluralize, showToast, sleep } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
@@ -30,6 +33,8 @@ const MAX_HIGHLIGHTED_HITS = 1000;
 const FIRST_PAGE_SIZE = 1000;
 /** On a map with fewer points than this, the camera fits all of them once they have loaded. */
 const SMALL_MAP_POINT_LIMIT = 3000;
+/** Reloading a large sample is expensive, so it is delayed while a job or the indexer keeps changing the collection. */
+const BUSY_RELOAD_DELAY_MS = 15000;
 const MAP_FIELD = {
   source: 'map',
   title: 'Explore your whole collection',
@@ -56,7 +61,7 @@ function selectHighlights({ results, query, order }) {
   if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
   if (!hits.length) return { ids: [], summary: 'No results' };
 
-  const matches = hits.filter(({ relevance = 0 }) => relevance >= MIN_GOOD_MATCH_RELEVANCE);
+  const matches = hits.filter((hit) => hit.relevance !== undefined && isMatch(hit, results));
   if (matches.length) {
     // The list may have been truncated. Subtract 1, because the query image was removed from the hits.
     const prefix = matches.length >= MAX_HIGHLIGHTED_HITS - 1 ? 'Top ' : '';
@@ -89,8 +94,20 @@ class MapView {
    * @type {string | null}
    */
   isolatedCategory = null;
-  /** The number of images that the map job had placed when the samples were loaded. */
-  placedCount = 0;
+  /** The data version of `samples`. */
+  version = 0;
+  live = new LiveQuery({
+    load: (signal) => this.#reloadSamples(signal),
+    onData: (reloaded) => {
+      if (reloaded) this.#showSamples(reloaded);
+    },
+  });
+  errorMessage = '';
+  /**
+   * The search that the camera was last adjusted for.
+   * @type {number | undefined}
+   */
+  fittedSearchKey;
   /** Once set, the camera is no longer adjusted to fit newly loaded points. */
   hasUserMovedCamera = false;
   isShown = false;
@@ -108,8 +125,7 @@ class MapView {
     this.canvas = new MapCanvas({ onMove: () => this.preview.hide(), onIdle: () => this.#loadViewport() });
     this.imageList = new SelectionGrid((id) => app.open(id));
     this.setup = new FieldSetup(MAP_FIELD, {
-      onFieldStatus: (...args) => this.#onFieldStatus(...args),
-      onError: (error) => this.#showError(error),
+      onFieldStatus: (field) => this.#onFieldStatus(field),
     });
 
     this.sidebar = new Sidebar(this.setup.progress, {
@@ -171,7 +187,10 @@ class MapView {
    */
   show(collection, attribute, search) {
     if (collection !== this.collection) this.#reset();
-    if (collection !== this.collection || !this.isShown) this.setup.track(collection);
+    if (collection !== this.collection || !this.isShown) {
+      this.setup.track(collection);
+      this.live.start();
+    }
     if ((attribute ?? '') !== urlSafeName(this.colorAttribute)) {
       this.colorAttribute = attribute ?? '';
       this.isolatedCategory = null;
@@ -186,12 +205,7 @@ class MapView {
   leave() {
     this.isShown = false;
     this.setup.track(null);
-  }
-
-  /** Reloads the points after attributes have changed. */
-  invalidate() {
-    this.isStale = true;
-    if (this.isShown) this.setup.track(this.collection);
+    this.live.stop();
   }
 
   #reset() {
@@ -219,47 +233,74 @@ class MapView {
   }
 
   /**
-   * Shows an error in the sidebar. Filter errors are skipped, because the header shows them.
-   * @param {CaughtError} error
+   * Shows an error in the sidebar, or removes it. Filter errors are skipped, because the header shows them.
+   * @param {CaughtError | null} error
    */
   #showError(error) {
-    if (error.name !== 'AbortError' && !error.isFilterError) this.sidebar.showNotice(error.message);
+    if (error?.name === 'AbortError' || error?.isFilterError) return;
+    const message = error?.message ?? '';
+    if (message !== this.errorMessage) this.sidebar.showNotice(message);
+    this.errorMessage = message;
+  }
+
+  /** @param {Rest.Field | undefined} field */
+  #onFieldStatus(field) {
+    this.body.hidden = !field;
+    if (!field || !this.collection) return this.#reset();
+    const isNewField = field.id !== this.field?.id;
+    this.field = field;
+    if (!isNewField) return;
+    // The first points are drawn as they arrive.
+    this.#showSamples(this.#loadSamples());
+    this.live.start();
+  }
+
+  /** Starts to load the points of the current field. */
+  #loadSamples() {
+    const version = dataVersion();
+    const source = new MapDataSource(nonNull(this.collection), nonNull(this.field).name, (e) => this.#showError(e));
+    const samples = new PointSamples(source, {
+      onChange: () => {
+        if (samples !== this.samples) return;
+        const delayMs = this.canvas.scene.points.length && samples.isLoading ? MIN_RENDER_INTERVAL_MS : 0;
+        this.renderTimer ||= setTimeout(() => this.#render(), delayMs);
+      },
+      onError: (error) => this.#showError(error),
+    });
+    return { samples, version };
   }
 
   /**
-   * @param {Rest.Field | undefined} field
-   * @param {number} placedCount
-   * @param {boolean} isRunning
+   * Loads the points again if the collection has changed. The old ones stay on the map until all have arrived.
+   * @param {AbortSignal} signal
    */
-  #onFieldStatus(field, placedCount, isRunning) {
-    this.body.hidden = !field;
-    if (!field || !this.collection) return this.#reset();
-    // Reloading a large sample is expensive, so wait until the number of images on the map has grown enough:
-    // by 100% while the map job is running, and by 2% otherwise. If all points are loaded and the job is not running,
-    // any growth is enough.
-    const idleGrowthFactor = this.samples?.unfiltered.isComplete ? 1 : 1.02;
-    const growthFactor = isRunning ? 2 : idleGrowthFactor;
-    const hasGrown = placedCount > growthFactor * this.placedCount;
-    if (this.samples && field.id === this.field?.id && !hasGrown && !this.isStale) return;
+  async #reloadSamples(signal) {
+    await this.samples?.settled;
+    const isBusy = catalog.activities.length > 0 || catalog.jobs?.some(({ state }) => state === 'running');
+    if (isBusy && this.samples?.unfiltered.isComplete === false) await sleep(BUSY_RELOAD_DELAY_MS, signal);
+    if (signal.aborted || !this.samples || this.version === dataVersion()) return null;
 
+    const reloaded = this.#loadSamples();
+    const { camera } = this.canvas;
+    const cancel = () => reloaded.samples.close();
+    signal.addEventListener('abort', cancel);
+    reloaded.samples.setFilter(this.search?.filter ?? '');
+    await reloaded.samples.settled;
+    if (!signal.aborted) reloaded.samples.loadViewport(camera.areaToCount, camera.visibleArea({ margin: 0.1 }));
+    await reloaded.samples.settled;
+    signal.removeEventListener('abort', cancel);
+    return this.samples ? reloaded : null;
+  }
+
+  /** @param {{ samples: PointSamples, version: number }} loaded */
+  #showSamples({ samples, version }) {
     this.samples?.close();
-    if (this.isStale) this.sidebar.showNotice();
-    this.field = field;
-    this.placedCount = placedCount;
+    this.samples = samples;
+    this.version = version;
     this.results = null;
-    this.isStale = false;
-    this.samples = new PointSamples(new MapDataSource(this.collection, field.name), {
-      onChange: () => {
-        this.renderTimer ||= setTimeout(
-          () => this.#render(),
-          this.canvas.scene.points.length && this.samples?.isLoading ? MIN_RENDER_INTERVAL_MS : 0,
-        );
-      },
-      onError: (error) => {
-        this.isStale ||= !error.isClientError;
-        this.#showError(error);
-      },
-    });
+    // The user may have selected a point of the old samples whose image was already deleted.
+    deletionCheck.refresh();
+    this.imageList.show(this.collection ?? '', this.colorAttribute);
     this.#applySearch();
   }
 
@@ -288,9 +329,10 @@ class MapView {
     const unplacedNote = unplacedCount > 0 ? `; ${unplacedCount} are not on the map yet` : '';
     this.sidebar.showSearch(results && search, summary + unplacedNote);
 
-    // Zoom out if most hits are out of view.
+    // Zoom out if most hits of a new search are out of view.
     const visibleHits = this.highlighted.filter((point) => containsPoint(camera.visibleArea(), point));
-    if (visibleHits.length < this.highlighted.length / 2) camera.fit();
+    if (search.key !== this.fittedSearchKey && visibleHits.length < this.highlighted.length / 2) camera.fit();
+    this.fittedSearchKey = search.key;
     this.#render();
   }
 
@@ -298,7 +340,7 @@ class MapView {
   #render() {
     clearTimeout(this.renderTimer);
     this.renderTimer = 0;
-    const { samples, canvas, isolatedCategory } = this;
+    const { samples, canvas } = this;
     // Keep the old scene until the new sample has some points.
     if (samples?.overview.isLoading && !samples.overview.points.length) return;
 
@@ -312,33 +354,41 @@ class MapView {
       attribute === clusterAttribute ? this.field?.map?.cluster_names : undefined,
     );
 
-    /** @param {Point} point */
-    const isVisible = ({ values }) => isolatedCategory === null || `${values[attribute]}` === isolatedCategory;
+    // A category that has left the legend could not be switched off.
+    if (!coloring.names?.includes(this.isolatedCategory ?? '')) this.isolatedCategory = null;
+    const { isolatedCategory } = this;
+    const isVisible = this.#categoryTest();
     const points = (samples?.points ?? []).filter(isVisible);
     const isFiltered = isolatedCategory !== null || samples?.overview !== samples?.unfiltered;
     const clusters = findClusters((samples?.overview.points ?? []).filter(isVisible), clusterAttribute);
 
-    const otherAttributes = new Set(
-      [...varyingAttributes(unfiltered), attribute].filter((name) => name !== clusterAttribute),
-    );
+    const offered = withOrigin(this.search?.attributes, 'user', 'field', 'file').map(({ name }) => name);
+    const otherAttributes = new Set([...offered, attribute].filter((name) => name !== clusterAttribute));
     this.sidebar.setColorOptions(
       [['', 'cluster'], ...[...otherAttributes].map((name) => /** @type {[string, string]} */ ([name, name]))],
       this.colorAttribute,
     );
 
     this.sidebar.showLegend(coloring, isolatedCategory);
-    this.app.onMapPointsDrawn(unfiltered);
 
     if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.syncSize()) this.#fitCamera(unfiltered);
     canvas.show({
       collection: this.collection ?? '',
       points,
       dimmed: isFiltered ? unfiltered : [],
-      highlighted: this.highlighted,
+      highlighted: this.highlighted.filter(isVisible),
       clusters,
       getColor: (point) => coloring.colors[coloring.colorIndex(point)],
     });
     this.#updateCount();
+  }
+
+  /** Returns a function that tests whether a point is in the isolated legend category, if there is one. */
+  #categoryTest() {
+    const { isolatedCategory } = this;
+    const attribute = this.colorAttribute || `${this.field?.name}.cluster`;
+    return (/** @type {Point} */ { values }) =>
+      isolatedCategory === null || `${values[attribute]}` === isolatedCategory;
   }
 
   /** @param {Point[]} unfiltered */
@@ -388,15 +438,16 @@ class MapView {
       canvas: { camera },
     } = this;
     const area = camera.areaToCount;
-    const total = samples?.pointsIfFullyLoaded(area)?.length ?? this.countInView;
     this.stage.ariaBusy = `${!samples || samples.isLoading || this.renderTimer > 0}`;
-    if (samples && total !== undefined) {
-      this.sidebar.showCount(
-        samples.points.filter((point) => containsPoint(area, point)).length,
-        total,
-        area === FULL_MAP,
-      );
-    }
+    if (!samples) return;
+
+    const isInCategory = this.#categoryTest();
+    const drawnCount = samples.points.filter((point) => isInCategory(point) && containsPoint(area, point)).length;
+    const exactCount = samples.pointsIfFullyLoaded(area)?.filter(isInCategory).length;
+    const total = exactCount ?? this.countInView;
+    const plural = partsNoun(this.search?.attributes);
+    if (exactCount === undefined && this.isolatedCategory !== null) this.sidebar.showSampleCount(drawnCount, plural);
+    else if (total !== undefined) this.sidebar.showCount(drawnCount, total, area === FULL_MAP, plural);
   }
 
   /** @param {string} attribute */
@@ -447,11 +498,12 @@ class MapView {
 
     // Concurrent lassos share one signal, so that a new lasso does not cancel earlier ones.
     const signal = this.tasks.lasso?.signal.aborted === false ? this.tasks.lasso.signal : this.#startTask('lasso');
+    const emphasis = { isInCategory: this.#categoryTest(), highlighted: canvas.scene.highlighted };
     const note =
       samples &&
       outline.length > 2 &&
       (await this.sidebar.showSelectionProgress(
-        selectInside(samples, outline, signal).catch((error) => this.#showError(error)),
+        selectInside(samples, emphasis, outline, signal).catch((error) => this.#showError(error)),
       ));
     if (note) showToast(note);
     if (canvas.lassoPath === outline) canvas.lassoPath = [];
@@ -461,7 +513,6 @@ class MapView {
 
 /**
  * @param {HTMLElement} root
- * @param {unknown} _
  * @param {AppActions} app
  */
-export const open = (root, _, app) => new MapView(root, app);
+export const open = (root, app) => new MapView(root, app);

@@ -40,7 +40,7 @@ export const areaSize = ({ left, top, right, bottom }) => (right - left) * (bott
  * @param {Area} area
  * @returns {Area}
  */
-export const clipToMap = ({ left, top, right, bottom }) => ({
+const clipToMap = ({ left, top, right, bottom }) => ({
   left: clamp(left, 0, 1),
   top: clamp(top, 0, 1),
   right: clamp(right, 0, 1),

@@ -4,7 +4,7 @@
 // out, tiles are placed beside their points, as callouts.
 import { CAPTION_HEIGHT, CalloutLayout } from './map_callouts.js';
 import { Camera, clamp, containsPoint } from './map_camera.js';
-import { OccupancyGrid, estimateSpacing, nearestPoint, placeTiles } from './map_layout.js';
+import { estimateSpacing, nearestPoint, OccupancyGrid, placeTiles } from './map_layout.js';
 import {
   batchByColor,
   createHeatmap,
@@ -17,7 +17,7 @@ import {
   drawTile,
 } from './map_paint.js';
 import { selection } from './selection.js';
-import { getThumbnail } from './thumbnails.js';
+import { getThumbnail, onImageChange } from './thumbnails.js';
 import { el, nonNull } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
@@ -108,6 +108,7 @@ export class MapCanvas {
       }
     }).observe(this.root);
     selection.subscribe(() => this.#updateSelection());
+    onImageChange(() => this.draw());
   }
 
   /** Resizes the camera to match the canvas, and returns whether the canvas is visible. */
@@ -131,8 +132,11 @@ export class MapCanvas {
     if (scene.collection !== this.scene.collection) this.thumbnails.clear();
     this.scene = scene;
     this.pointSpacing = estimateSpacing(scene.dimmed.length ? scene.dimmed : scene.points);
-    const ids = new Set((scene.highlighted.length ? scene.highlighted : scene.points).map(({ id }) => id));
-    this.tiles = this.tiles.filter(({ point }) => ids.has(point.id));
+    const points = new Map((scene.highlighted.length ? scene.highlighted : scene.points).map((p) => [p.id, p]));
+    this.tiles = this.tiles.flatMap((tile) => {
+      const point = points.get(tile.point.id);
+      return point?.x === tile.point.x && point.y === tile.point.y ? { ...tile, point } : [];
+    });
     this.batches = {
       points: batchByColor(scene.points, getColor),
       dimmed: [{ color: muted, points: scene.dimmed }],
@@ -337,7 +341,9 @@ export class MapCanvas {
     const missing = this.tiles.filter(
       ({ point }) => !this.#loadedImage(point) && !this.thumbnails.get(point.id)?.isMissing,
     );
-    for (const { point } of missing.slice(0, MAX_PENDING_THUMBNAILS)) {
+    // Asking for a loaded thumbnail checks it if the collection has changed.
+    const requested = this.tiles.filter(({ point }) => this.thumbnails.has(point.id));
+    for (const { point } of [...requested, ...missing.slice(0, MAX_PENDING_THUMBNAILS)]) {
       this.thumbnails.set(point.id, getThumbnail(this.scene.collection, point.id));
     }
 

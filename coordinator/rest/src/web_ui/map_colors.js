@@ -71,18 +71,6 @@ export function groupByValue(points, attribute) {
 }
 
 /**
- * Returns the attributes whose values differ among the points.
- * @param {Point[]} points
- */
-export function varyingAttributes(points) {
-  const sample = points.slice(0, 1000);
-  const names = [...new Set(sample.flatMap(({ values }) => Object.keys(values)))];
-  return names
-    .filter((name) => sample.some(({ values }) => values[name]?.valueOf() !== sample[0].values[name]?.valueOf()))
-    .sort();
-}
-
-/**
  * Builds the color scheme for an attribute. Categories normally get their colors in order of frequency. Pass
  * `knownValues` to fix the order, so that colors do not change as more points load.
  * @param {Point[]} points

@@ -1,5 +1,5 @@
 // Translates mouse, touch and keyboard input on the embedding map into camera movements, clicks and lassos.
-import { CLICK_TOLERANCE_PIXELS, applyPinch, distance, wheelZoomFactor } from './gestures.js';
+import { applyPinch, CLICK_TOLERANCE_PIXELS, distance, wheelZoomFactor } from './gestures.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /**

@@ -4,6 +4,7 @@ import { MAX_SELECTED, selection } from './selection.js';
 import { formatNumber, pluralize } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
+/** @typedef {import('./map_source.js').Point} Point */
 
 /** Bounds the work for a thin lasso, which may enclose only a few of the points in its bounding box. */
 const MAX_TESTED_POINTS = 3 * MAX_SELECTED;
@@ -28,20 +29,21 @@ function encloses(polygon, { x, y }) {
 }
 
 /**
- * Adds the enclosed images to the selection, page by page. Returns a message for the user if the result is empty or
- * incomplete.
+ * Adds the enclosed images to the selection, page by page, except those that are dimmed. Returns a message for the user
+ * if the result is empty or incomplete.
  * @param {import('./map_samples.js').PointSamples} samples
+ * @param {{ isInCategory(point: Point): boolean, highlighted: Point[] }} emphasis
  * @param {Position[]} polygon In map coordinates.
  * @param {AbortSignal} signal
  */
-export async function selectInside(samples, polygon, signal) {
+export async function selectInside(samples, { isInCategory, highlighted }, polygon, signal) {
   const area = boundingArea(polygon);
-  const loadedPoints = samples.pointsIfFullyLoaded(area);
+  const loadedPoints = highlighted.length ? highlighted : samples.pointsIfFullyLoaded(area);
   let testedCount = 0;
   let selectedCount = 0;
   const pages = loadedPoints ? [{ points: loadedPoints, isLastPage: true }] : samples.source.pages(area, signal);
   for await (const { points, isLastPage } of pages) {
-    const ids = points.filter((point) => encloses(polygon, point)).map(({ id }) => id);
+    const ids = points.filter((point) => isInCategory(point) && encloses(polygon, point)).map(({ id }) => id);
     testedCount += points.length;
     selectedCount += ids.length;
     if (!selection.add(ids)) {
@@ -51,5 +53,5 @@ export async function selectInside(samples, polygon, signal) {
       return `Only ${pluralize(selectedCount, 'image')} could be selected. Try a smaller area.`;
     }
   }
-  return selectedCount ? '' : 'There are no images in this area.';
+  return selectedCount ? '' : 'There are no images in this area, or only dimmed ones.';
 }

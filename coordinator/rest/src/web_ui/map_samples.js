@@ -1,6 +1,6 @@
 // Loads the points of the embedding map, a 2D scatter plot with one point per image.
 // There is an overview sample of the full map, and a denser detail sample of the visible area.
-import { FULL_MAP, areaSize, containsArea, containsPoint } from './map_camera.js';
+import { areaSize, containsArea, containsPoint, FULL_MAP } from './map_camera.js';
 import { MapDataSource } from './map_source.js';
 
 /** @typedef {import('./map_camera.js').Area} Area */
@@ -40,7 +40,8 @@ class Sample {
       }
     };
 
-    load()
+    /** Resolves when the sample has stopped loading, for whatever reason. */
+    this.settled = load()
       .catch((error) => {
         if (!this.controller.signal.aborted) onError(error);
       })
@@ -79,7 +80,7 @@ export class PointSamples {
     if (filter === this.source.filter) return;
     this.#clearDetail();
     if (this.overview !== this.unfiltered) this.overview.controller.abort();
-    this.source = new MapDataSource(this.source.collection, this.source.field, filter);
+    this.source = new MapDataSource(this.source.collection, this.source.field, this.source.onError, filter);
     this.overview = filter ? new Sample(this.source, FULL_MAP, MAX_OVERVIEW_POINTS, this.listener) : this.unfiltered;
   }
 
@@ -120,6 +121,11 @@ export class PointSamples {
 
   get isLoading() {
     return [this.unfiltered, this.overview, this.detail].some((sample) => sample?.isLoading);
+  }
+
+  /** Resolves when the current samples have stopped loading. */
+  get settled() {
+    return Promise.all([this.unfiltered, this.overview, this.detail].map((sample) => sample?.settled));
   }
 
   /**

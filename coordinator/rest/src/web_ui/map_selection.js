@@ -2,7 +2,7 @@
 // the largest selection.
 import { clamp } from './map_camera.js';
 import { selection } from './selection.js';
-import { getThumbnail } from './thumbnails.js';
+import { getThumbnail, onImageChange } from './thumbnails.js';
 import { $, el, formatValue, setText } from './ui.js';
 
 const MIN_TILE_PIXELS = 116;
@@ -33,6 +33,10 @@ export class SelectionGrid {
     this.root.addEventListener('scroll', () => this.#render(), { passive: true });
     new ResizeObserver(() => this.#render()).observe(this.root);
     selection.subscribe(() => this.#onSelectionChange());
+    onImageChange(({ id }) => {
+      const tile = this.tiles.get(id);
+      if (tile) this.#loadTile(tile, id);
+    });
   }
 
   /**
@@ -163,7 +167,8 @@ export class SelectionGrid {
 
     const button = $('.open-image', tile);
     const { src } = thumbnail.image;
-    if (!button.hasChildNodes()) button.append(src ? el('img', { referrerPolicy: 'no-referrer', src, alt: id }) : id);
+    if (button.querySelector('img')?.src === src) return;
+    button.replaceChildren(src ? el('img', { referrerPolicy: 'no-referrer', src, alt: id }) : id);
   }
 
   /** @param {number} index */

@@ -1,5 +1,5 @@
 // The embedding map's sidebar: the image count, the current search and the color legend.
-import { $, el, renderWithInlineCode, formatNumber, isTouchDevice, pluralize, setText } from './ui.js';
+import { $, el, formatNumber, isTouchDevice, pluralize, renderWithInlineCode, setText } from './ui.js';
 
 /** @typedef {import('./map_colors.js').Coloring} Coloring */
 
@@ -61,14 +61,25 @@ export class Sidebar {
    * @param {number} drawnCount
    * @param {number} total
    * @param {boolean} isFullMap
+   * @param {string} [plural] What the images are called.
    */
-  showCount(drawnCount, total, isFullMap) {
-    setText(this.total, pluralize(total, 'image'));
+  showCount(drawnCount, total, isFullMap, plural) {
+    setText(this.total, pluralize(total, 'image', plural));
     if (drawnCount < total) {
       setText(this.sampleNote, `${isFullMap ? '' : 'in view, '}${formatNumber(drawnCount)} shown`);
     } else {
       setText(this.sampleNote, isFullMap ? 'Grouped by similarity' : 'in view');
     }
+  }
+
+  /**
+   * Shows how many images of one legend category are drawn, if their total is unknown.
+   * @param {number} drawnCount
+   * @param {string} [plural] What the images are called.
+   */
+  showSampleCount(drawnCount, plural) {
+    setText(this.total, pluralize(drawnCount, 'image', plural));
+    setText(this.sampleNote, 'in a sample. Filter by this value to count all.');
   }
 
   /**

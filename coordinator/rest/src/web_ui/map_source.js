@@ -1,5 +1,6 @@
 // Fetches the data of the 2D embedding map: samples and counts for an area, and the positions of search hits.
 import { collectionPath, fetchJson, jsonPost } from './api.js';
+import { HIDDEN_ATTRIBUTE } from './file_tiles.js';
 import { FULL_MAP } from './map_camera.js';
 import { compact } from './ui.js';
 
@@ -11,13 +12,9 @@ import { compact } from './ui.js';
 /** @typedef {string | number | Date} PointValue */
 
 const PAGE_SIZE = 1000;
-/** The attribute that marks duplicates which the user has hidden. */
-const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 // These limits bound the memory used by each point.
 const MAX_VALUES_PER_POINT = 48;
 const MAX_STRING_LENGTH = 80;
-
-const MAX_ATTEMPTS = 4;
 
 /**
  * Converts an attribute value to a scalar for coloring. A list is represented by its first element.
@@ -35,10 +32,13 @@ function toPointValue(value) {
 export class MapDataSource {
   /**
    * `field` names the field that holds the images' 2D coordinates, and `filter` is the user's filter.
+   * `onError` receives the errors that are retried, and null after each response.
    * @param {string} collection
    * @param {string} field
+   * @param {(error: CaughtError | null) => void} onError
    */
-  constructor(collection, field, filter = '') {
+  constructor(collection, field, onError, filter = '') {
+    this.onError = onError;
     this.collection = collection;
     this.field = field;
     this.filter = filter;
@@ -121,7 +121,8 @@ export class MapDataSource {
     return images.flatMap(({ id, attributes, file_attributes: fileAttributes, fields = {} }) => {
       const { [`${this.field}.x`]: x, [`${this.field}.y`]: y, ...otherFields } = fields;
       if (typeof x !== 'number' || typeof y !== 'number') return [];
-      const entries = Object.entries({ ...otherFields, ...fileAttributes, ...attributes }).slice(
+      // The user's attributes are spread twice, so that the limit drops file metadata first.
+      const entries = Object.entries({ ...otherFields, ...attributes, ...fileAttributes, ...attributes }).slice(
         0,
         MAX_VALUES_PER_POINT,
       );
@@ -136,7 +137,7 @@ export class MapDataSource {
   }
 
   /**
-   * Sends a request, and retries after transient errors.
+   * Sends a request, and retries it until an outage has passed.
    * @template T
    * @param {string} route
    * @param {object} body
@@ -144,15 +145,10 @@ export class MapDataSource {
    * @returns {Promise<T>}
    */
   async #post(route, body, signal) {
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        return await fetchJson(collectionPath(this.collection, route), jsonPost(body, { signal }));
-      } catch (error) {
-        if (!(/** @type {CaughtError} */ (error).isRetryable) || attempt === MAX_ATTEMPTS) throw error;
-        await new Promise((resolve) => {
-          setTimeout(resolve, 1000 * attempt);
-        });
-      }
-    }
+    const options = jsonPost(body, { signal, retryForMs: Infinity, onRetry: this.onError });
+    /** @type {T} */
+    const response = await fetchJson(collectionPath(this.collection, route), options);
+    this.onError(null);
+    return response;
   }
 }

@@ -1,30 +1,12 @@
 // The embedding map's overlays: the toolbar and the hover preview.
 import { clamp } from './map_camera.js';
 import { getThumbnail } from './thumbnails.js';
-import { el } from './ui.js';
+import { el, icon } from './ui.js';
 
 /** Delays the preview, so that moving the pointer across the map loads no thumbnails. */
 const HOVER_DELAY_MS = 70;
 const POINTER_GAP_PIXELS = 20;
 const EDGE_GAP_PIXELS = 4;
-
-/** @param {string} pathData An SVG path in a 20 × 20 view box. */
-export function icon(pathData) {
-  const [svg, path] = ['svg', 'path'].map((name) => document.createElementNS('http://www.w3.org/2000/svg', name));
-  for (const [name, value] of Object.entries({
-    viewBox: '0 0 20 20',
-    fill: 'none',
-    stroke: 'currentColor',
-    'stroke-width': '1.8',
-    'aria-hidden': 'true',
-  })) {
-    svg.setAttribute(name, value);
-  }
-
-  path.setAttribute('d', pathData);
-  svg.append(path);
-  return svg;
-}
 
 /** @param {import('./map_camera.js').Camera} camera */
 export function createToolbar(camera) {
@@ -35,7 +17,11 @@ export function createToolbar(camera) {
    * @param {() => void} onclick
    */
   const tool = (id, title, pathData, onclick) =>
-    el('button', { id: `map-${id}`, title, 'aria-label': title, onclick }, icon(pathData));
+    el(
+      'button',
+      { id: `map-${id}`, title, 'aria-label': title, 'data-repeatable': id !== 'lasso', onclick },
+      icon(pathData),
+    );
   const lasso = tool(
     'lasso',
     'Lasso select',

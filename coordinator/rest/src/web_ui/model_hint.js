@@ -1,9 +1,8 @@
 // Suggests a better model when a search is too hard for the built-in one.
 import { cliCommand } from './panel.js';
-import { MIN_GOOD_MATCH_RELEVANCE } from './query.js';
+import { BUILT_IN_MODEL, MIN_GOOD_MATCH_RELEVANCE } from './query.js';
 import { $, copyToClipboard, el } from './ui.js';
 
-const BUILT_IN_MODEL = 'efficientnet-lite0';
 const BETTER_MODEL = 'siglip2';
 /** The built-in model matches single words, so it ranks a query of this length poorly. */
 const MIN_SENTENCE_WORDS = 3;

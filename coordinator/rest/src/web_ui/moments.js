@@ -46,3 +46,12 @@ export function formatSpan(moment) {
 export function hitTitle({ id, moment }) {
   return moment ? `${moment.video}, ${formatSpan(moment)}` : (parseFrameId(id)?.video ?? id);
 }
+
+/**
+ * Returns the name of an image, or of a part of a file, such as "safari.mp4, 0:04" or "scan.pdf, page 2".
+ * @param {string} id
+ */
+export function partTitle(id, isLive = false) {
+  const frame = parseFrameId(id);
+  return frame ? `${frame.video}, ${formatTime(frame.second, isLive)}` : id.replace(/#page=(\d+)$/, ', page $1');
+}

@@ -1,7 +1,10 @@
 // The search panel. It shows a drop prompt, the query image with its crop frame, or a summary bar above the results.
+import { auth } from './api.js';
+import { partsNoun } from './attributes.js';
 import { CropFrame } from './crop.js';
+import { createDuplicateHint } from './duplicate_hint.js';
 import { openFilePicker } from './image_input.js';
-import { describeIncompleteResults, createModelSelect } from './models.js';
+import { createModelSelect, describeIncompleteResults } from './models.js';
 import { createSortSelect } from './order.js';
 import { getThumbnail } from './thumbnails.js';
 import {
@@ -10,13 +13,13 @@ import {
   compact,
   copyToClipboard,
   el,
-  renderWithInlineCode,
   formatList,
   formatNumber,
   isTouchDevice,
   loadUiModule,
   nonNull,
   pluralize,
+  renderWithInlineCode,
 } from './ui.js';
 
 /** The default endpoint of the CLI. */
@@ -64,12 +67,12 @@ export function showNotice(message = '') {
 /**
  * Prompts the user to drop an image, or shows why the last one could not be read.
  * @param {HTMLElement} panel
- * @param {Partial<State> & { total?: number, hasImages?: boolean, isLoading?: boolean }} options
+ * @param {Partial<State> & { hasImages?: boolean, isLoading?: boolean }} options
  */
-export function showDropPrompt(panel, { collection, total, hasImages, filter, imageError, isLoading }) {
+export function showDropPrompt(panel, { collection, hasImages, filter, imageError, isLoading }) {
   panel.className = hasImages || isLoading ? 'prompt' : 'prompt centered';
   const isTouch = isTouchDevice();
-  const scope = total ? ` among ${pluralize(total, filter ? 'filtered image' : 'image')} in ${collection}` : '';
+  const scope = hasImages ? ` in ${collection}${filter ? ' that match the filter' : ''}` : '';
   panel.replaceChildren(
     el(
       'div',
@@ -111,27 +114,19 @@ function showBrowseBar(panel, sortControl) {
  * Shows the panel for browsing a collection without a query.
  * @param {HTMLElement} panel
  * @param {LoadedState} state
- * @param {Rest.Collection | undefined} collectionInfo
  * @param {(change: Partial<State>) => Promise<void>} refine
  */
-export function showBrowsing(panel, state, collectionInfo, refine) {
-  const { collection, filter, imageError, results, filteredCount } = state;
+export function showBrowsing(panel, state, refine) {
+  const { collection, filter, imageError, results } = state;
   // If the images are shown as a timeline, the results have a histogram in `dates` instead of `hits`.
   const hasImages = Boolean(results.dates || results.hits.length);
   const sortControl =
-    hasImages &&
-    createSortSelect(collectionInfo, state, { isSearch: false }, (newOrder) => refine({ order: newOrder }));
+    hasImages && createSortSelect(state, { isSearch: false }, (newOrder) => refine({ order: newOrder }));
   if (hasImages && (results.dates || state.order)) {
     showBrowseBar(panel, sortControl);
     if (imageError) showNotice(`This image cannot be read. ${imageError}`);
   } else {
-    showDropPrompt(panel, {
-      collection,
-      total: filteredCount ?? collectionInfo?.image_count,
-      hasImages,
-      filter,
-      imageError,
-    });
+    showDropPrompt(panel, { collection, hasImages, filter, imageError });
     if (sortControl) $('.placeholder', panel).append(el('div', { className: 'actions' }, sortControl));
   }
   const coverageNote = describeIncompleteResults(state);
@@ -352,7 +347,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
         { className: 'actions' },
         filterButton(),
         createModelSelect(collectionInfo, state, (models) => refine({ models })),
-        createSortSelect(collectionInfo, state, { isSearch: true }, (order) => refine({ order })),
+        createSortSelect(state, { isSearch: true }, (order) => refine({ order })),
         (goodMatchesOnly || results.hits[0]?.relevance != null) &&
           el(
             'label',
@@ -367,7 +362,8 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
           ),
         el(
           'label',
-          { title: 'Show one image from each group of duplicates' },
+          // Credentials with a namespace cannot see duplicate groups.
+          { title: 'Show one image from each group of duplicates', hidden: Boolean(auth.namespace) && !hideDuplicates },
           el('input', {
             id: 'hide-duplicates',
             type: 'checkbox',
@@ -376,6 +372,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
           }),
           'Hide duplicates',
         ),
+        hideDuplicates && createDuplicateHint(nonNull(collection)),
         button('Clear search', clear),
       ),
     ]),
@@ -392,6 +389,7 @@ export function showQuery(panel, state, collectionInfo, { onCropChange, refine, 
 function summaryTitle({ goodMatchesOnly, results }, hitCount, resultCount, verifiedCount) {
   // Hits that passed geometric verification contain the query image, even if they look different overall.
   if (verifiedCount) return `Found in ${pluralize(verifiedCount, 'image')}`;
+  if (results.hasPossibleMatches) return pluralize(resultCount, 'possible match', 'possible matches');
   // If even the last hit is a good match, the next page probably has more.
   if (resultCount && resultCount === hitCount && results.next_page_token)
     return `${formatNumber(resultCount)}+ results`;
@@ -419,13 +417,15 @@ export function showSummary(state, hitCount, goodMatchCount, collectionInfo = {}
   const title = summaryTitle(state, hitCount, resultCount, verifiedCount);
 
   const latency = timings?.total ? ` (${Math.max(1, Math.round(timings.total * 1000))} ms)` : '';
+  // The header counts files, but a search compares each of their parts.
+  const unit = partsNoun(state.attributes);
   let detail = '';
   // If the model knows none of the query's words, no shard group is searched.
   const wasSearched = coverage?.total_groups || !unknownWords;
   if (wasSearched) {
     if (!hitCount && goodMatchesOnly) detail = 'Uncheck “Good matches only” to see the closest results.';
     else if (!hitCount && filter) detail = 'No images match the filter.';
-    else if (total > 0) detail = `out of ${formatNumber(total)}${latency}`;
+    else if (total > 0) detail = `out of ${formatNumber(total)}${unit ? ` ${unit}` : ''}${latency}`;
   }
   if (coverage && coverage.successful_groups < coverage.total_groups) {
     detail += '. Part of the cluster did not respond, so results may be incomplete.';

@@ -1,13 +1,15 @@
 // The viewer's video player. It plays a hit from the start of its moment, or else shows the video's stored frames.
 import { Filmstrip } from './filmstrip.js';
 import { fileOfVideo, formatSpan, parseFrameId } from './moments.js';
-import { FrameBrowser } from './player_frames.js';
-import { VideoPlayback, fetchVideoUrl } from './player_video.js';
+import { FrameBrowser, listFrames } from './player_frames.js';
+import { fetchVideoUrl, VideoPlayback } from './player_video.js';
 import { MIN_GOOD_MATCH_RELEVANCE } from './query.js';
 import { el, nonNull } from './ui.js';
 
 /** The number of moments to mark in a video that has no good match. */
 const CLOSEST_MOMENT_COUNT = 3;
+/** A browser may report a time just before the one that it was asked to seek to. */
+const SEEK_TOLERANCE_SECONDS = 0.01;
 
 /** @type {(a: { moment: Rest.Moment }, b: { moment: Rest.Moment }) => boolean} */
 const areAdjacent = ({ moment: a }, { moment: b }) => a.start_second <= b.end_second && b.start_second <= a.end_second;
@@ -74,9 +76,12 @@ export class Player {
     };
   }
 
-  /** The ID of the frame that actions such as "Find similar" apply to. */
-  get frameId() {
-    return this.#frames?.id ?? this.content.id;
+  /** Resolves to the ID of the stored frame that stands for what is on screen. */
+  async findCurrentFrame() {
+    const { content } = this;
+    if (this.#frames || !this.#playback) return this.#frames?.id ?? content.id;
+    const [id] = await listFrames(content, '<=', this.#playback.position + SEEK_TOLERANCE_SECONDS, 1);
+    return id ?? content.id;
   }
 
   /**

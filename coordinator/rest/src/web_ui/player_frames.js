@@ -11,19 +11,17 @@ import { el, nonNull, showToast } from './ui.js';
 const secondOf = (id) => nonNull(parseFrameId(id)).second;
 
 /**
- * Returns the IDs of the frames around a time, in chronological order.
+ * Returns the IDs of up to `count` frames, starting with the nearest: those up to a time, or those after it.
  * @param {PlayerContent} content
+ * @param {'<=' | '>'} comparison
  * @param {number} second
+ * @param {number} count
  */
-async function listFramesAround({ collection, video }, second) {
-  /** @type {(comparison: string, order: string) => Promise<string[]>} */
-  const list = async (comparison, order) => {
-    const filter = `video = ${quoteString(video, "'")} and second ${comparison} ${second.toFixed(3)}`;
-    const { images } = await listImagesWithPost(collection, { filter, order_by: order, page_size: STRIP_RADIUS });
-    return images.map(({ id }) => id).filter((id) => parseFrameId(id)?.video === video);
-  };
-  const [earlier, later] = await Promise.all([list('<=', '-second'), list('>', 'second')]);
-  return [...earlier.reverse(), ...later];
+export async function listFrames({ collection, video }, comparison, second, count) {
+  const filter = `video = ${quoteString(video, "'")} and second ${comparison} ${second.toFixed(3)}`;
+  const order = comparison === '>' ? 'second' : '-second';
+  const { images } = await listImagesWithPost(collection, { filter, order_by: order, page_size: count });
+  return images.map(({ id }) => id).filter((id) => parseFrameId(id)?.video === video);
 }
 
 export class FrameBrowser {
@@ -54,7 +52,11 @@ export class FrameBrowser {
 
   async #showFrames() {
     const { position, content } = this;
-    const ids = await listFramesAround(content, position);
+    const [earlier, later] = await Promise.all([
+      listFrames(content, '<=', position, STRIP_RADIUS),
+      listFrames(content, '>', position, STRIP_RADIUS),
+    ]);
+    const ids = [...earlier.reverse(), ...later];
     if (!ids.length) return;
 
     this.#showImage(ids.findLast((id) => secondOf(id) <= position) ?? ids[0]);

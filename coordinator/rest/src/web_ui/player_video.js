@@ -37,7 +37,8 @@ export async function fetchVideoUrl({ collection, id, video }) {
  * @param {string} label Also selects the icon: see player.css.
  * @param {() => void} onclick
  */
-const iconButton = (label, onclick) => el('button', { className: 'icon', title: label, ariaLabel: label, onclick });
+const iconButton = (label, onclick) =>
+  el('button', { className: 'icon', 'data-repeatable': true, title: label, ariaLabel: label, onclick });
 
 /**
  * @param {HTMLElement} button

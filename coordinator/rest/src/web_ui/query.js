@@ -4,9 +4,11 @@
 // "more like this" or "less like this". In the state, `query` is the query image, and `text` is the query text. The
 // `taken` attribute is the time at which a photo was taken.
 import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
+import { loadAttributes, searchedAttributes } from './attributes.js';
+import { catalog } from './catalog.js';
 import { cropToJpeg } from './crop.js';
 import { fetchDateHistogram } from './dates.js';
-import { firstPartsOnly, listsWholeFiles } from './file_tiles.js';
+import { dropRepeatedPages, FIRST_OF_FILE, HIDDEN_ATTRIBUTE, listsWholeFiles } from './file_tiles.js';
 import { sortAttribute, sortHits } from './order.js';
 import { getThumbnail } from './thumbnails.js';
 import { compact, nonNull } from './ui.js';
@@ -23,13 +25,18 @@ const FEEDBACK_WEIGHTS = { more: 1, less: -0.5 };
 const RECOMMENDATION_COUNT = 200;
 /** The minimum relevance of a good match. Relevance is a score from 0 to 1 that is comparable across models. */
 export const MIN_GOOD_MATCH_RELEVANCE = 0.5;
+/**
+ * The minimum relevance of a possible match. The built-in model rates most images of a broad category, such as "dog",
+ * below a good match, but above this. Unrelated images rarely reach it.
+ */
+export const MIN_POSSIBLE_MATCH_RELEVANCE = 0.25;
+export const BUILT_IN_MODEL = 'efficientnet-lite0';
 
 /** The server's limit on the number of targets in a search. */
 const MAX_TARGETS = 16;
 /** The number of hits that a search loads. It equals the size of the result set that the server counts facets in. */
 const HIT_COUNT = 1000;
 
-const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 const COUNT_TIMEOUT_MS = 2000;
 const FULL_IMAGE_BOX = [0, 0, 1, 1];
 
@@ -118,8 +125,17 @@ async function paginate(collection, listings, signal) {
  * copy is on another page.
  * @param {string} filter
  */
-const excludeHidden = (filter) =>
-  filter.includes(HIDDEN_ATTRIBUTE) ? filter : `not ${HIDDEN_ATTRIBUTE} = true${filter && ` and (${filter})`}`;
+export const excludeHidden = (filter) =>
+  filter.includes(HIDDEN_ATTRIBUTE) ? `(${filter})` : `not ${HIDDEN_ATTRIBUTE} = true${filter && ` and (${filter})`}`;
+
+/**
+ * Returns the filter for the images that a listing shows. Like `excludeHidden`, it needs parentheses of its own.
+ * @param {State} state
+ */
+export function listingFilter(state) {
+  const filter = excludeHidden(state.filter);
+  return listsWholeFiles(state) ? `${FIRST_OF_FILE} = true and ${filter}` : filter;
+}
 
 /**
  * Counts images by month, or by year if there are too many months. Omits `dates` if no timeline can be shown.
@@ -143,7 +159,7 @@ async function browse(state, signal) {
   const { filter, order } = state;
   const collection = nonNull(state.collection);
   const hasWholeFiles = listsWholeFiles(state);
-  const visibleFilter = hasWholeFiles ? firstPartsOnly(filter, excludeHidden) : excludeHidden(filter);
+  const visibleFilter = listingFilter(state);
   const name = sortAttribute(state);
   /** @type {Params[]} */
   const listings = name
@@ -169,40 +185,18 @@ async function browse(state, signal) {
 }
 
 /**
- * Caches whether each collection has any dated images.
- * @type {Map<string, boolean>}
- */
-const hasDatesByCollection = new Map();
-
-/**
- * Fetches the number of images that match the filter, and whether the collection has dates. Both are optional, so their
- * errors are ignored.
+ * Resolves to the number of images that match the filter, if there is one. It is optional, so errors are ignored.
  * @param {State} state
  * @param {Promise<Results>} pendingResults
- * @returns {Promise<Partial<State>>}
  */
-export async function fetchStats(state, pendingResults) {
-  const collection = nonNull(state.collection);
-  const { filter } = state;
-  const { count, dates } = hasQuery(state) ? { count: undefined, dates: undefined } : await pendingResults;
-  // Results with dates prove that the collection has dates. Results without dates are only conclusive if unfiltered.
-  if (dates || (count !== undefined && !filter && !hasDatesByCollection.get(collection))) {
-    hasDatesByCollection.set(collection, Boolean(dates));
-  }
+export async function fetchFilteredCount(state, pendingResults) {
+  if (!state.filter) return undefined;
+  const { count } = hasQuery(state) ? { count: undefined } : await pendingResults;
+  if (count !== undefined) return count;
 
-  /** @param {string} filter */
-  const countMatching = (filter) =>
-    countImages(collection, { filter }, { noKeyPrompt: true, signal: AbortSignal.timeout(COUNT_TIMEOUT_MS) }).then(
-      (results) => results.image_count,
-      () => undefined,
-    );
-
-  const [filteredCount, datedCount] = await Promise.all([
-    filter ? (count ?? countMatching(excludeHidden(filter))) : undefined,
-    hasDatesByCollection.has(collection) ? undefined : countMatching('exists(taken)'),
-  ]);
-  if (datedCount !== undefined) hasDatesByCollection.set(collection, datedCount > 0);
-  return { filteredCount, hasDates: hasDatesByCollection.get(collection) };
+  const body = { filter: excludeHidden(state.filter) };
+  const counts = await countImages(nonNull(state.collection), body, { timeoutMs: COUNT_TIMEOUT_MS }).catch(() => null);
+  return counts?.image_count;
 }
 
 /**
@@ -221,11 +215,41 @@ async function imageTarget({ imageId, file }, { image, crop, text, feedback }) {
   return { image: await cropToJpeg(image, crop), ...(crop && { box: FULL_IMAGE_BOX }) };
 }
 
+/** @param {Partial<Results>} results */
+const minMatchRelevance = ({ hasPossibleMatches }) =>
+  hasPossibleMatches ? MIN_POSSIBLE_MATCH_RELEVANCE : MIN_GOOD_MATCH_RELEVANCE;
+
 /**
- * Whether a hit is a good match. Hits without a relevance always count as one.
+ * Whether a hit is a good match, or a possible one in results that have no better. Hits without a relevance always are.
  * @param {Hit} hit
+ * @param {Partial<Results>} results
  */
-const isGoodMatch = ({ relevance = MIN_GOOD_MATCH_RELEVANCE }) => relevance >= MIN_GOOD_MATCH_RELEVANCE;
+export const isMatch = ({ relevance = 1 }, results = {}) => relevance >= minMatchRelevance(results);
+
+/**
+ * Whether a search has used only the built-in model, which underrates the images that a broad word describes.
+ * @param {Results} results
+ */
+export const underratesText = ({ fields = [] }) =>
+  fields.length > 0 &&
+  fields.every((name) => catalog.info?.fields.find((field) => field.name === name)?.model.startsWith(BUILT_IN_MODEL));
+
+/**
+ * Runs a search. If a text has no good match, its possible matches take their place.
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+async function fetchMatches(state, signal) {
+  const { query, feedback, goodMatchesOnly } = state;
+  const results = await fetchHits(state, { signal });
+  if (query || feedback.length || !underratesText(results) || results.hits.some((hit) => isMatch(hit))) return results;
+
+  const wider = goodMatchesOnly
+    ? await fetchHits(state, { signal, min_relevance: MIN_POSSIBLE_MATCH_RELEVANCE })
+    : results;
+  return { ...wider, hasPossibleMatches: wider.hits.some((hit) => isMatch(hit, { hasPossibleMatches: true })) };
+}
 
 /**
  * @param {State} state
@@ -234,27 +258,28 @@ const isGoodMatch = ({ relevance = MIN_GOOD_MATCH_RELEVANCE }) => relevance >= M
  */
 export async function fetchResults(state, signal) {
   if (!hasQuery(state)) return browse(state, signal);
-  const results = await (usesRecommendations(state)
-    ? fetchRecommendations(state, signal)
-    : fetchHits(state, { signal }));
-  // Sorting on the server would drop the less relevant hits, or mix them with the good matches.
-  return { ...results, hits: sortHits(results.hits, state, isGoodMatch) };
+  const results = await (usesRecommendations(state) ? fetchRecommendations : fetchMatches)(state, signal);
+  const hits = listsWholeFiles(state) ? dropRepeatedPages(results.hits, catalog.info?.fields ?? []) : results.hits;
+  // Sorting on the server would drop the less relevant hits, or mix them with the matches.
+  return { ...results, hits: sortHits(hits, state, (hit) => isMatch(hit, results)) };
 }
 
 /**
- * Counts the facets of a search's good matches. If it has none, counts those of the closest results.
+ * Counts the facets of a search's matches. If it has none, counts those of the closest results.
  * @param {LoadedState} state
  * @param {Rest.Facet[]} facets
+ * @param {AbortSignal} signal
  */
-export async function fetchFacetCounts(state, facets) {
-  const { hits } = state.results;
-  const hasOnlyPoorMatches = hits.length > 0 && !hits.some(isGoodMatch);
+export async function fetchFacetCounts(state, facets, signal) {
+  const { results } = state;
+  const { hits } = results;
+  const hasOnlyPoorMatches = hits.length > 0 && !hits.some((hit) => isMatch(hit, results));
   // The server has no default minimum if it searches by keywords alone.
   const isCalibrated = hits.some(({ relevance }) => relevance !== undefined);
-  const goodMatchMinimum = isCalibrated && !state.query ? { min_relevance: MIN_GOOD_MATCH_RELEVANCE } : {};
+  const matchMinimum = isCalibrated && !state.query ? { min_relevance: minMatchRelevance(results) } : {};
   // Without a minimum score, the server would count the matches of another field than the uncalibrated one shown.
-  const minimum = hasOnlyPoorMatches || (hits.length > 0 && !isCalibrated) ? { min_score: -1 } : goodMatchMinimum;
-  const response = await fetchHits(state, { k: 1, facets, ...minimum });
+  const minimum = hasOnlyPoorMatches || (hits.length > 0 && !isCalibrated) ? { min_score: -1 } : matchMinimum;
+  const response = await fetchHits(state, { k: 1, facets, signal, ...minimum });
   return response.facets ?? [];
 }
 
@@ -298,8 +323,8 @@ async function fetchRecommendations(state, signal) {
   };
   const results = await recommend(nonNull(collection), body, signal);
 
-  const matches = results.hits.filter(isGoodMatch);
-  const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isGoodMatch(hit));
+  const matches = results.hits.filter((hit) => isMatch(hit));
+  const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isMatch(hit));
   return { ...results, hits: [...matches, ...others] };
 }
 
@@ -311,6 +336,8 @@ async function fetchRecommendations(state, signal) {
 async function fetchHits(state, overrides) {
   const { collection, filter, query, text, feedback, models, goodMatchesOnly, hideDuplicates } = state;
   const sortBy = sortAttribute(state);
+  const attributes = text ? await loadAttributes(nonNull(collection)) : [];
+  const textAttributes = searchedAttributes(attributes, catalog.info?.text_attributes);
   const targets = [
     query && (await imageTarget(query, state)),
     text && { text },
@@ -322,6 +349,7 @@ async function fetchHits(state, overrides) {
     models,
     ...(filter && { filter }),
     ...(text && { parse_dates: true, parse_negations: true }),
+    ...(textAttributes.length && { text_attributes: textAttributes }),
     ...(sortBy && { attribute_names: sortBy }),
     ...(goodMatchesOnly && { min_relevance: MIN_GOOD_MATCH_RELEVANCE }),
     ...(hideDuplicates && { collapse_duplicates: true }),

@@ -11,8 +11,9 @@ const CROP_TOLERANCE = 0.002;
 const DETECTION_SIZE = 960;
 
 /**
- * Detection is slow, so its results are kept while the user refines a search.
- * @type {WeakMap<Query, { collection: string, objects: Promise<Rest.DetectedObject[]> }>}
+ * Detection is slow, so its results are kept while the user refines a search. A state gets another image if the stored
+ * one is replaced.
+ * @type {WeakMap<QueryImage, { collection: string, objects: Promise<Rest.DetectedObject[]> }>}
  */
 const cache = new WeakMap();
 
@@ -41,11 +42,12 @@ async function detect(collection, { imageId }, image) {
 export async function findObjects(state) {
   const query = nonNull(state.query);
   const collection = nonNull(state.collection);
-  let entry = cache.get(query);
+  const image = nonNull(state.image);
+  let entry = cache.get(image);
   if (entry?.collection !== collection) {
-    entry = { collection, objects: detect(collection, query, nonNull(state.image)) };
-    entry.objects.catch(() => cache.delete(query));
-    cache.set(query, entry);
+    entry = { collection, objects: detect(collection, query, image) };
+    entry.objects.catch(() => cache.delete(image));
+    cache.set(image, entry);
   }
   return (await entry.objects).slice(0, MAX_OBJECTS);
 }

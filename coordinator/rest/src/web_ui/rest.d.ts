@@ -34,6 +34,7 @@ declare namespace Rest {
     model: string;
     image_count?: number;
     map?: { cluster_names: string[] };
+    background?: boolean;
     mislabeled?: { label_attribute: string };
     attributes?: string[];
     state: string;
@@ -41,9 +42,15 @@ declare namespace Rest {
 
   interface Collection {
     name: string;
+    uid: number;
+    /** Changes with every image. Empty if the server cannot tell. */
+    digest?: string;
     image_count?: number;
     image_url: string;
     default_field: string;
+    text_attributes?: string[];
+    expiry_attribute?: string;
+    attribute_types?: Record<string, string>;
     fields: Field[];
   }
 
@@ -66,6 +73,10 @@ declare namespace Rest {
   /** A stored image. `thumbnail` is a base64-encoded JPEG. */
   interface Image {
     id: string;
+    content_digest?: string;
+    etag: string;
+    /** Set if the image is only remembered. */
+    absence?: 'unspecified' | 'missing' | 'expired';
     attributes: Attributes;
     file_attributes: Attributes;
     fields?: Attributes;
@@ -99,6 +110,7 @@ declare namespace Rest {
   interface Counts {
     image_count: number;
     attributes: Record<string, { values: ValueCount[]; truncated: boolean }>;
+    schema?: { attributes: { attribute: string; image_count: number; types: string[] }[] };
   }
 
   type Filter = string | { all_of: Filter[] };
@@ -244,6 +256,7 @@ declare namespace Rest {
   interface Cluster {
     health: Health;
     nodes: Node[];
+    read_replicas: Node[];
     groups: Group[];
     version: string;
     moves_paused: boolean;
@@ -292,6 +305,8 @@ declare namespace Rest {
   /** A member of a duplicate group. The first member is the representative, and has no `relation`. */
   interface Duplicate {
     id: string;
+    /** Set if the member is a whole video or document. `id` is then the frame or page to show. */
+    file_id?: string;
     relation?: Relation;
     /** Whether to keep the image. Follows `decision` if the user has made one, and `verdict` otherwise. */
     keep: boolean;
@@ -312,6 +327,7 @@ declare namespace Rest {
   }
 
   interface DuplicateGroup {
+    group_id: string;
     images: Duplicate[];
   }
 
@@ -333,7 +349,22 @@ declare namespace Rest {
     /** Empty if the subscription has no query image or text. */
     field: string;
     filter?: string | object;
+    box?: Box;
+    parse_dates: boolean;
+    parse_negations: boolean;
+    min_score: number;
+    min_relevance?: number;
+    retention: number;
+    appearance_gap?: number;
+    once_per_file: boolean;
+    report_removals: boolean;
+    create_time: string;
   }
+
+  /** The fields that a subscription and a search have in common. `image` is in Base64. */
+  type SubscriptionQuery = { image?: string } & Partial<
+    Pick<Subscription, 'text' | 'image_id' | 'box' | 'field' | 'filter' | 'parse_dates' | 'parse_negations'>
+  >;
 
   interface Subscriptions extends Paged {
     subscriptions: Subscription[];
@@ -342,8 +373,11 @@ declare namespace Rest {
   interface Event {
     image_id: string;
     kind: 'matched' | 'deleted' | 'expired' | 'unmatched';
-    score: number;
+    relevance?: number;
+    box?: Box;
     time: string;
+    cursor: string;
+    image_deleted?: boolean;
   }
 
   interface Events {
@@ -351,5 +385,6 @@ declare namespace Rest {
     cursor: string;
     /** Whether some events expired before they were read. */
     missed: boolean;
+    has_more: boolean;
   }
 }

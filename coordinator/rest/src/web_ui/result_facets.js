@@ -8,7 +8,7 @@ const MAX_VALUES = 1000;
 /** @typedef {{ values: Rest.ValueCount[], ranges?: Rest.FacetRange[] }} ResultCounts */
 
 /**
- * Converts the values of a facet to the format of `countValues`, which groups timestamps by month.
+ * Converts the values of a facet to the format of a count, which groups timestamps by month.
  * @param {Rest.FacetValue[]} values
  * @returns {Rest.ValueCount[]}
  */
@@ -30,16 +30,17 @@ function toValueCounts(values) {
  * must count only once in each range.
  * @param {LoadedState} search
  * @param {string[]} attributes
+ * @param {AbortSignal} signal
  * @returns {Promise<Map<string, ResultCounts>>}
  */
-export async function countResults(search, attributes) {
+export async function countResults(search, attributes, signal) {
   const valueFacets = attributes.map((attribute) => ({ attribute, max_values: MAX_VALUES }));
-  const valueCounts = await fetchFacetCounts(search, valueFacets);
+  const valueCounts = await fetchFacetCounts(search, valueFacets, signal);
 
   const rangeFacets = valueCounts
     .map(({ attribute, values }) => ({ attribute, boundaries: chooseBoundaries(values) }))
     .filter(({ boundaries }) => boundaries.length);
-  const rangeCounts = rangeFacets.length ? await fetchFacetCounts(search, rangeFacets) : [];
+  const rangeCounts = rangeFacets.length ? await fetchFacetCounts(search, rangeFacets, signal) : [];
 
   return new Map(
     valueCounts.map(({ attribute, values }) => {

@@ -1,4 +1,7 @@
 // The set of selected images, shared by all views. selection_bar.js provides the actions on it.
+import { countImages, getImages, MAX_IDS_PER_REQUEST } from './api.js';
+import { catalog } from './catalog.js';
+import { LiveQuery } from './live.js';
 import { $, formatNumber, loadUiModule, showToast } from './ui.js';
 
 /** Limits memory use, and the number of requests for one bulk action. */
@@ -72,6 +75,29 @@ class Selection {
 
 export const selection = new Selection();
 
+/**
+ * Returns the selected IDs that are no longer in the collection.
+ * @param {AbortSignal} signal
+ */
+async function findDeletedIds(signal) {
+  const collection = catalog.name;
+  const { ids } = selection;
+  const deletedIds = [];
+  for (let from = 0; collection && from < ids.length; from += MAX_IDS_PER_REQUEST) {
+    const batch = ids.slice(from, from + MAX_IDS_PER_REQUEST);
+    // A count is much cheaper than a read, and almost always shows that nothing is missing.
+    const { image_count: count } = await countImages(collection, { filter: { ids: batch } }, { signal });
+    if (count === batch.length) continue;
+    const images = await getImages(collection, batch, { signal, includesThumbnails: false });
+    const storedIds = new Set(images.map(({ id }) => id));
+    deletedIds.push(...batch.filter((id) => !storedIds.has(id)));
+  }
+  return collection === catalog.name ? deletedIds : [];
+}
+
+/** Deselects images when they are deleted. */
+export const deletionCheck = new LiveQuery({ load: findDeletedIds, onData: (ids) => selection.delete(ids) });
+
 /** Tells the user that the selection is full. */
 export const showSelectionLimit = () => showToast(`At most ${formatNumber(MAX_SELECTED)} images can be selected.`);
 
@@ -80,6 +106,7 @@ export const showSelectionLimit = () => showToast(`At most ${formatNumber(MAX_SE
  * @param {Parameters<typeof import('./selection_bar.js').open>[1]} actions
  */
 export function initSelectionBar(actions) {
+  deletionCheck.start();
   const unsubscribe = selection.subscribe(() => {
     unsubscribe();
     const loading = /** @type {Promise<typeof import('./selection_bar.js')>} */ (loadUiModule('selection_bar'));

@@ -1,4 +1,5 @@
 // The dialog that exports the selected image IDs, as Python code or as a text file.
+import { catalog } from './catalog.js';
 import { saveFile } from './download.js';
 import { selection } from './selection.js';
 import { copyToClipboard, el, pluralize, setText } from './ui.js';
@@ -20,11 +21,8 @@ function pythonCode(ids, fileName) {
   ].join('\n');
 }
 
-/**
- * Creates the dialog, and returns a function that opens it.
- * @param {() => string} getCollection
- */
-export function createExportDialog(getCollection) {
+/** Creates the dialog, and returns a function that opens it. */
+export function createExportDialog() {
   const title = el('h2', { id: 'export-title' });
   const hint = el('label', { htmlFor: 'export-code' });
   const code = el('textarea', { id: 'export-code', readOnly: true, rows: 4, wrap: 'off' });
@@ -42,7 +40,7 @@ export function createExportDialog(getCollection) {
 
   return () => {
     const { ids } = selection;
-    const fileName = `${getCollection()}-ids.txt`;
+    const fileName = `${catalog.name}-ids.txt`;
     setText(title, `Export ${pluralize(ids.length, 'image ID')}`);
     const action = ids.length > MAX_INLINE_IDS ? 'Download the IDs, then run' : 'Run';
     setText(hint, `${action} this in Python, where “collection” is your collection object:`);

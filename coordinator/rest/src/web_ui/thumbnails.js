@@ -1,10 +1,18 @@
-// Loads and caches thumbnails and attributes. Thumbnails are fetched in batches, because they are so small that
-// per-request overhead would dominate.
-import { getImages } from './api.js';
+// The cache of thumbnails and attributes. They are fetched in batches, because they are so small that per-request
+// overhead would dominate.
+//
+// An entry is valid until the collection changes. It is then checked again when it is next used, or at once if its
+// image is on the page. The check fetches the attributes, and the thumbnail only if the image has another content.
+import { getImages, keepTrying } from './api.js';
+import { catalog } from './catalog.js';
+import { dataVersion, LiveQuery } from './live.js';
 
 const BATCH_SIZE = 30;
+/** The size of a batch of checks, whose responses have no thumbnails. */
+const CHECK_BATCH_SIZE = 200;
 /** Kept low, so that thumbnail requests do not delay searches. */
 const MAX_CONCURRENT_REQUESTS = 2;
+const REQUEST_TIMEOUT_MS = 10000;
 /** After this time, a thumbnail that is still loading reports the default aspect ratio, so that layout can continue. */
 const READY_TIMEOUT_MS = 2500;
 const CACHE_SIZE = 2000;
@@ -13,22 +21,14 @@ const DEFAULT_RATIO = 4 / 3;
 const MIN_RATIO = 0.4;
 const MAX_RATIO = 4;
 const JPEG_SOF2_MARKER = 0xffc2;
-const RETRY_DELAY_MS = 1000;
 
 /** @type {Map<string, Thumbnail>} */
 const cache = new Map();
-/** @type {Thumbnail[]} */
-let queue = [];
+/** @type {Set<Thumbnail>} */
+const queue = new Set();
+/** @type {Set<(entry: Thumbnail, hasNewContent: boolean) => void>} */
+const listeners = new Set();
 let activeRequests = 0;
-
-/** @type {Map<string, Rest.Collection>} */
-const collections = new Map();
-
-/**
- * Registers a collection, so that `originalUrl` can use its URL template.
- * @param {Rest.Collection} collection
- */
-export const registerCollection = (collection) => collections.set(collection.name, collection);
 
 /**
  * Returns the URL of the original image, or null if the collection has no HTTP(S) URL template.
@@ -36,9 +36,10 @@ export const registerCollection = (collection) => collections.set(collection.nam
  * @param {string} id
  */
 export function originalUrl(collection, id) {
-  const template = collections.get(collection)?.image_url;
+  const info =
+    (collection === catalog.name && catalog.info) || catalog.collections?.find(({ name }) => name === collection);
   try {
-    const url = template && new URL(template.replaceAll('{id}', encodeURIComponent(id)), location.href);
+    const url = info?.image_url && new URL(info.image_url.replaceAll('{id}', encodeURIComponent(id)), location.href);
     return url && /^https?:$/.test(url.protocol) ? url.href : null;
   } catch {
     return null;
@@ -63,107 +64,148 @@ function jpegAspectRatio(base64) {
 }
 
 /**
- * Shows the thumbnail `base64`, or the original image if there is no thumbnail, and records the aspect ratio.
- * @param {Thumbnail} entry
- * @param {string} [base64]
+ * Returns what identifies the pixels that are shown for an image. An image that was stored as an embedding has no
+ * digest, and may be shown from an external URL.
+ * @param {string} collection
+ * @param {Rest.Image | undefined} stored
  */
-async function setImageSource(entry, base64) {
+const contentKey = (collection, stored) =>
+  stored ? `${stored.content_digest || stored.etag} ${originalUrl(collection, stored.id)}` : '';
+
+/**
+ * Shows the stored thumbnail, or the original image if there is none, and records the aspect ratio.
+ * @param {Thumbnail} entry
+ * @param {Rest.Image | undefined} stored
+ */
+async function setImageSource(entry, stored) {
   const { image } = entry;
-  const src = base64 ? null : originalUrl(entry.collection, entry.id);
+  const base64 = stored?.thumbnail;
+  const src = stored && !base64 && originalUrl(entry.collection, entry.id);
   let aspectRatio = base64 && jpegAspectRatio(base64);
+  entry.isCrossOrigin = Boolean(src);
   if (base64) {
     image.src = `data:image/jpeg;base64,${base64}`;
   } else if (src) {
-    entry.isCrossOrigin = true;
     image.referrerPolicy = 'no-referrer';
     // Only the dimensions are needed, so wait for the `load` event instead of decoding the image.
     await new Promise((onload) => {
       Object.assign(image, { onload, onerror: onload, src });
     });
     aspectRatio = image.naturalWidth / image.naturalHeight;
+  } else {
+    image.removeAttribute('src');
   }
 
   entry.isMissing = !aspectRatio;
   entry.aspectRatio = Math.min(MAX_RATIO, Math.max(MIN_RATIO, aspectRatio || DEFAULT_RATIO));
   entry.isLoaded = true;
-  entry.resolveReady();
 }
 
 /**
- * Fetches images, and retries after transient errors. Returns an empty list on failure.
- * @param {string} collection
- * @param {string[]} ids
- * @returns {Promise<Rest.Image[]>}
+ * Completes the load of an entry. `stored` is unset if the image does not exist, or cannot be read.
+ * @param {Thumbnail} entry
+ * @param {Rest.Image | undefined} stored
  */
-async function fetchWithRetry(collection, ids, retriesLeft = 5) {
-  try {
-    return await getImages(collection, ids);
-  } catch (error) {
-    if (!(/** @type {CaughtError} */ (error).isRetryable) || !retriesLeft) return [];
-    await new Promise((resolve) => {
-      setTimeout(resolve, RETRY_DELAY_MS);
-    });
-    return fetchWithRetry(collection, ids, retriesLeft - 1);
-  }
+async function update(entry, stored) {
+  const { attributes = {}, file_attributes: fileAttributes, fields, lines = [] } = stored ?? {};
+  // The user's attributes are spread twice, so that they are listed first and also take precedence.
+  const all = { ...attributes, ...fileAttributes, ...fields, ...attributes };
+  entry.resolveDetails({ custom: attributes, all, lines });
+
+  const content = contentKey(entry.collection, stored);
+  const detailsKey = [stored?.etag, ...Object.entries(all)].join();
+  const hasNewContent = content !== entry.content;
+  const hasChanged = hasNewContent || detailsKey !== entry.detailsKey;
+  if (hasNewContent) await setImageSource(entry, stored);
+  Object.assign(entry, { content, detailsKey, isPending: false });
+  entry.resolveReady();
+
+  if (hasChanged && entry.wasReady) for (const listener of listeners) listener(entry, hasNewContent);
+  entry.wasReady = true;
+  // The collection may have changed during the request.
+  if (entry.image.isConnected) getThumbnail(entry.collection, entry.id);
 }
 
-/** @param {Thumbnail[]} entries */
-async function loadBatch(entries) {
-  setTimeout(() => {
-    for (const entry of entries) {
-      entry.aspectRatio ??= DEFAULT_RATIO;
-      entry.resolveReady();
-    }
-  }, READY_TIMEOUT_MS);
+/**
+ * Fetches images by ID. Retries as long as errors are transient, and returns no images after any other error.
+ * @param {Thumbnail[]} entries
+ * @param {boolean} includesThumbnails
+ */
+async function fetchStored(entries, includesThumbnails) {
+  const ids = entries.map(({ id }) => id);
+  const attempt = () => {
+    for (const entry of entries) entry.version = dataVersion();
+    return getImages(entries[0].collection, ids, { includesThumbnails, timeoutMs: REQUEST_TIMEOUT_MS });
+  };
+  const images = await keepTrying(attempt).catch(() => []);
+  return new Map(images.map((image) => [image.id, image]));
+}
 
-  const images = await fetchWithRetry(
-    entries[0].collection,
-    entries.map(({ id }) => id),
-  );
-  const byId = new Map(images.map((image) => [image.id, image]));
+/**
+ * @param {Thumbnail[]} entries
+ * @param {boolean} isCheck
+ */
+async function loadBatch(entries, isCheck) {
+  const stored = await fetchStored(entries, !isCheck);
   for (const entry of entries) {
-    const {
-      attributes,
-      file_attributes: fileAttributes,
-      fields,
-      thumbnail: base64,
-      lines = [],
-    } = byId.get(entry.id) ?? {};
-
-    entry.resolveDetails({
-      custom: attributes ?? {},
-      // The user's attributes are spread twice, so that they are listed first and also take precedence.
-      all: { ...attributes, ...fileAttributes, ...fields, ...attributes },
-      lines,
-    });
-    setImageSource(entry, base64);
+    const image = stored.get(entry.id);
+    if (isCheck && image && contentKey(entry.collection, image) !== entry.content) {
+      entry.content = undefined;
+      queue.add(entry);
+    } else {
+      update(entry, image);
+    }
   }
 }
+
+/** @param {Thumbnail} entry */
+const needsOnlyCheck = ({ content }) => content !== undefined;
 
 function processQueue() {
-  while (activeRequests < MAX_CONCURRENT_REQUESTS && queue.length) {
-    const batch = queue.filter(({ collection }) => collection === queue[0].collection).slice(0, BATCH_SIZE);
-    queue = queue.filter((entry) => !batch.includes(entry));
-    for (const entry of batch) entry.isRequested = true;
+  while (activeRequests < MAX_CONCURRENT_REQUESTS && queue.size) {
+    const [first] = queue;
+    const isCheck = needsOnlyCheck(first);
+    const batch = [...queue]
+      .filter((entry) => entry.collection === first.collection && needsOnlyCheck(entry) === isCheck)
+      .slice(0, isCheck ? CHECK_BATCH_SIZE : BATCH_SIZE);
+    for (const entry of batch) queue.delete(entry);
     activeRequests += 1;
-    loadBatch(batch).finally(() => {
+    loadBatch(batch, isCheck).finally(() => {
       activeRequests -= 1;
       processQueue();
     });
   }
 }
 
+/** @param {Thumbnail} entry */
+function markPending(entry) {
+  const ready = /** @type {PromiseWithResolvers<void>} */ (Promise.withResolvers());
+  const details = /** @type {PromiseWithResolvers<ImageDetails>} */ (Promise.withResolvers());
+  const timer = setTimeout(() => {
+    entry.aspectRatio ??= DEFAULT_RATIO;
+    entry.wasReady = true;
+    ready.resolve();
+  }, READY_TIMEOUT_MS);
+  ready.promise.then(() => clearTimeout(timer));
+  Object.assign(entry, {
+    isPending: true,
+    ready: ready.promise,
+    resolveReady: ready.resolve,
+    details: details.promise,
+    resolveDetails: details.resolve,
+  });
+}
+
 function prune() {
   for (const [key, entry] of cache) {
     if (cache.size <= CACHE_SIZE) return;
-    // Only evict entries that are neither loading nor queued, and whose image is not on the page.
-    const isIdle = entry.isRequested ? entry.isLoaded : !queue.includes(entry);
-    if (isIdle && !entry.image.isConnected) cache.delete(key);
+    if ((!entry.isPending || entry.isSkipped) && !entry.image.isConnected) cache.delete(key);
   }
 }
 
 /**
- * Returns an image's cache entry, and queues it for loading if necessary.
+ * Returns an image's cache entry, and queues it for loading if it is new or may be outdated. Its promises `ready` and
+ * `details` then wait for the response.
  * @param {string} collection
  * @param {string} id
  */
@@ -171,54 +213,30 @@ export function getThumbnail(collection, id) {
   const key = `${collection}/${id}`;
   let entry = cache.get(key);
   if (!entry) {
-    const newEntry = /** @type {Thumbnail} */ ({ collection, id, image: new Image() });
-    newEntry.image.alt = id;
-    newEntry.image.draggable = false;
-    newEntry.ready = new Promise((resolve) => {
-      newEntry.resolveReady = resolve;
-    });
-    newEntry.details = new Promise((resolve) => {
-      newEntry.resolveDetails = resolve;
-    });
-    entry = newEntry;
-    if (cache.size > CACHE_SIZE) prune();
+    const image = Object.assign(new Image(), { alt: id, draggable: false });
+    entry = /** @type {Thumbnail} */ ({ collection, id, image });
+    prune();
     cache.set(key, entry);
   }
-  if (!entry.isRequested && !queue.includes(entry)) {
+
+  const isOutdated = !entry.isPending && entry.version !== dataVersion();
+  if (isOutdated) markPending(entry);
+  if (isOutdated || entry.isSkipped) {
+    entry.isSkipped = false;
     // Defer to a microtask, so that thumbnails requested together share a batch.
-    if (!queue.length) queueMicrotask(processQueue);
-    queue.push(entry);
+    if (!queue.size) queueMicrotask(processQueue);
+    queue.add(entry);
   }
   return entry;
 }
 
-/**
- * Applies an attribute update to the cache.
- * @param {string} collection
- * @param {string[]} ids
- * @param {Rest.Attributes} updates
- * @param {string[]} removedNames
- */
-export function updateCachedAttributes(collection, ids, updates, removedNames = []) {
-  /** @param {Rest.Attributes} attributes */
-  const apply = (attributes) =>
-    Object.fromEntries(Object.entries({ ...attributes, ...updates }).filter(([name]) => !removedNames.includes(name)));
-
-  for (const id of ids) {
-    const entry = cache.get(`${collection}/${id}`);
-    if (entry) {
-      entry.details = entry.details.then(({ custom, all, lines }) => ({
-        custom: apply(custom),
-        all: apply(all),
-        lines,
-      }));
-    }
-  }
-}
-
-/** Drops the queued thumbnails that have not been requested yet. */
+/** Postpones the queued thumbnails that were never loaded and are not on the page, until they are needed again. */
 export function clearThumbnailQueue() {
-  queue = [];
+  for (const entry of queue) {
+    if (entry.isLoaded || entry.isAwaited || entry.image.isConnected) continue;
+    entry.isSkipped = true;
+    queue.delete(entry);
+  }
 }
 
 /**
@@ -227,3 +245,30 @@ export function clearThumbnailQueue() {
  * @param {string} id
  */
 export const getImageDetails = (collection, id) => getThumbnail(collection, id).details;
+
+/**
+ * Like `getImageDetails`, for an image that will not be on the page. `clearThumbnailQueue` does not postpone it.
+ * @param {string} collection
+ * @param {string} id
+ */
+export const awaitImageDetails = (collection, id) =>
+  Object.assign(getThumbnail(collection, id), { isAwaited: true }).details;
+
+/**
+ * Calls `listener` when an entry changes after it was ready: its image was replaced, edited or deleted, or has arrived
+ * late. Returns a function that unsubscribes it.
+ * @param {(entry: Thumbnail, hasNewContent: boolean) => void} listener
+ */
+export function onImageChange(listener) {
+  listeners.add(listener);
+  return () => {
+    listeners.delete(listener);
+  };
+}
+
+new LiveQuery({
+  load: async () => [...cache.values()].filter(({ image }) => image.isConnected),
+  onData: (entries) => {
+    for (const { collection, id } of entries) getThumbnail(collection, id);
+  },
+}).start();

@@ -1,8 +1,8 @@
 // The image tiles of the grid and the timeline, and their mouse, touch and keyboard handling.
-import { badgeText } from './file_tiles.js';
+import { badgeText, isOnlyPage } from './file_tiles.js';
 import { parseFrameId } from './moments.js';
 import { selection, showSelectionLimit } from './selection.js';
-import { getImageDetails, getThumbnail } from './thumbnails.js';
+import { getThumbnail, onImageChange } from './thumbnails.js';
 import { $, el, eventTarget, formatValue, nonNull, showToast } from './ui.js';
 
 /**
@@ -15,22 +15,6 @@ const LONG_PRESS_MS = 450;
 
 /** @param {Event} event */
 const eventTile = (event) => /** @type {Tile | null} */ (eventTarget(event).closest('.hit'));
-
-/**
- * Replaces a missing thumbnail with the image's attributes.
- * @param {Tile} tile
- * @param {string} collection
- * @param {string} id
- */
-async function showPlaceholder(tile, collection, id) {
-  tile.classList.add('no-thumbnail');
-  const attributeList = el('span', { className: 'attributes' });
-  nonNull($('.tile-button', tile)).replaceChildren(el('b', {}, id), attributeList);
-  const attributes = (await getImageDetails(collection, id)).custom;
-  attributeList.textContent = Object.entries(attributes)
-    .map(([name, value]) => `${name}: ${formatValue(value)}`)
-    .join('\n');
-}
 
 /**
  * @param {string} collection
@@ -68,9 +52,7 @@ export function createTile(collection, id) {
     el('small', { className: frame ? 'tile-badge video' : 'tile-badge' }),
   ];
 
-  const tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, ...parts)));
-  entry.ready.then(() => (entry.isMissing ? showPlaceholder(tile, collection, id) : null));
-  return tile;
+  return /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, ...parts)));
 }
 
 /** @param {Tile} tile */
@@ -92,21 +74,44 @@ selection.subscribe(() => {
  * @param {string} captionAttribute
  * @param {boolean} isWholeFile Whether the hit stands for all frames or pages of its file.
  */
-export async function bindTile(tile, collection, hit, captionAttribute, isWholeFile = false) {
-  tile.hit = hit;
-  tile.captionAttribute = captionAttribute;
+export function bindTile(tile, collection, hit, captionAttribute, isWholeFile = false) {
+  Object.assign(tile, { hit, captionAttribute, isWholeFile });
   updateSelected(tile);
-  const { all } = await getImageDetails(collection, hit.id);
-  if (tile.hit === hit) $('.tile-badge', tile).textContent = badgeText(hit, all, isWholeFile);
+  showDetails(tile, getThumbnail(collection, hit.id));
+}
+
+/**
+ * Shows a tile's badge and caption, and its attributes in place of a missing thumbnail.
+ * @param {Tile} tile
+ * @param {Thumbnail} entry
+ */
+async function showDetails(tile, entry) {
+  const [{ all, custom }] = await Promise.all([entry.details, entry.ready]);
+  const lacksPages = tile.isWholeFile && Number(all.pages) > 1 && (await isOnlyPage(entry.collection, entry.id));
+  const { hit, captionAttribute, isWholeFile = false } = tile;
+  $('.tile-badge', tile).textContent = badgeText(hit, all, isWholeFile && !lacksPages);
 
   const value = captionAttribute ? all[captionAttribute] : undefined;
   // Three significant digits are enough for scores.
   const displayValue = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
-  // A later call may have chosen another caption attribute while the details were loading.
-  if (tile.captionAttribute === captionAttribute) {
-    $('.caption', tile).textContent = displayValue === undefined ? '' : formatValue(displayValue);
+  $('.caption', tile).textContent = displayValue === undefined ? '' : formatValue(displayValue);
+
+  // The image stays in the tile, because the cache follows only the images on the page.
+  const button = nonNull($('.tile-button', tile));
+  const wasMissing = tile.classList.contains('no-thumbnail');
+  entry.image.hidden = tile.classList.toggle('no-thumbnail', Boolean(entry.isMissing));
+  if (entry.isMissing) {
+    const lines = Object.entries(custom).map(([name, value]) => `${name}: ${formatValue(value)}`);
+    button.replaceChildren(entry.image, el('b', {}, hit.id), el('span', { className: 'attributes' }, lines.join('\n')));
+  } else if (wasMissing) {
+    button.replaceChildren(entry.image);
   }
 }
+
+onImageChange((entry) => {
+  const tile = /** @type {Tile | null} */ (entry.image.closest('.hit'));
+  if (tile?.hit) showDetails(tile, entry);
+});
 
 /**
  * Calls `callback` on a long press of a tile, and suppresses the context menu and the click that would follow.

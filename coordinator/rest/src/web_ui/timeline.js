@@ -2,7 +2,9 @@
 //
 // A timeline can be taller than a browser allows a page to be. Timeline positions refer to its full height, and page
 // positions to the shorter DOM element.
+import { keepTrying } from './api.js';
 import { periodName } from './dates.js';
+import { showRequestError } from './errors.js';
 import { showNotice } from './panel.js';
 import { MAX_SELECTED, selection, showSelectionLimit } from './selection.js';
 import { clearThumbnailQueue, getThumbnail } from './thumbnails.js';
@@ -27,8 +29,6 @@ const PRELOAD_TIMEOUT_MS = 200;
 const HEADER_CLEARANCE_PIXELS = 80;
 const MIN_TILE_ASPECT_RATIO = 0.75;
 const MAX_TILE_ASPECT_RATIO = 1.5;
-const RETRY_DELAY_MS = 2000;
-const PERMANENT_ERROR_RETRY_DELAY_MS = 15000;
 
 export class Timeline {
   /** @type {LoadedState | null} */
@@ -53,7 +53,11 @@ export class Timeline {
   lastPageY = 0;
   width = 0;
   focusIndex = 0;
-  isLoading = false;
+  /**
+   * Cancels the request for missing images. Null unless one has been made for the source, and has not succeeded.
+   * @type {AbortController | null}
+   */
+  request = null;
 
   /**
    * @param {HTMLElement} root
@@ -115,12 +119,24 @@ export class Timeline {
     return Math.max(0, $('header').getBoundingClientRect().bottom) - this.list.getBoundingClientRect().top;
   }
 
-  /** @param {LoadedState} state */
-  async prepare({ collection, results, scroll, scrollAnchor }) {
+  /**
+   * @param {LoadedState} state
+   * @param {LoadedState} [previous] The state that a reloaded one replaces.
+   */
+  async prepare({ collection, results, scroll, scrollAnchor }, previous) {
     results.source ??= new TimelineSource(nonNull(collection), nonNull(results.dates));
     const { source } = results;
-    const index = Math.min(source.count - 1, (scroll && scrollAnchor?.index) || 0);
+    const previousIndex = (scroll && scrollAnchor?.index) || 0;
+    const previousSource = previousIndex && previous?.results.source;
+    const index = previousSource
+      ? await source.findSamePlace(previousSource, previousIndex)
+      : Math.min(source.count - 1, previousIndex);
+    results.indexShift = index - previousIndex;
+    if (previousSource) results.meanAspectRatio = previous.results.meanAspectRatio;
+
     await source.loadHitAt(index);
+    // Load what is rendered now, so that no row is blank for a moment.
+    for (const tile of previous ? this.#tiles() : []) await source.loadHitAt(tile.index + results.indexShift);
     const firstHits = compact(Array.from({ length: PRELOAD_COUNT }, (_, i) => source.hits.get(index + i)));
     results.meanAspectRatio ??=
       firstHits.reduce((sum, { aspectRatio = 1 }) => sum + aspectRatio, 0) / firstHits.length || 1;
@@ -132,7 +148,7 @@ export class Timeline {
 
   /** @param {LoadedState} state */
   show(state) {
-    this.state = state;
+    this.#setState(state);
     this.focusIndex = 0;
     this.root.hidden = false;
     this.root.classList.toggle('captioned', Boolean(state.captionAttribute));
@@ -140,8 +156,44 @@ export class Timeline {
     performance.mark('images');
   }
 
+  /**
+   * Shows a reloaded state, and keeps the scroll position and the focus on the same images.
+   * @param {LoadedState} state
+   */
+  replace(state) {
+    const { results, scrollAnchor } = nonNull(this.state);
+    const tiles = this.#tiles();
+    const focusedId = tiles.find((tile) => tile.contains(document.activeElement))?.hit.id;
+    const shift = state.results.indexShift ?? 0;
+    this.#setState(state);
+
+    const { source } = this;
+    const isUnchanged =
+      JSON.stringify(results.dates) === JSON.stringify(state.results.dates) &&
+      tiles.every(({ index, hit }) => JSON.stringify(hit) === JSON.stringify(source.hits.get(index)));
+    if (isUnchanged) {
+      for (const tile of tiles) tile.source = source;
+      this.#render();
+      return;
+    }
+
+    const focusedIndex = focusedId === undefined ? -1 : source.indexOf(focusedId);
+    this.focusIndex = focusedIndex < 0 ? this.focusIndex + shift : focusedIndex;
+    this.#layOut(
+      scrollAnchor && scrollY ? { ...scrollAnchor, index: Math.max(0, scrollAnchor.index + shift) } : undefined,
+    );
+    if (focusedId !== undefined) $('.tile-button[tabindex="0"]', this.list)?.focus({ preventScroll: true });
+  }
+
+  /** @param {LoadedState | null} state */
+  #setState(state) {
+    this.state = state;
+    this.request?.abort();
+    this.request = null;
+  }
+
   leave() {
-    this.state = null;
+    this.#setState(null);
     this.root.hidden = true;
     this.#clear();
   }
@@ -168,7 +220,7 @@ export class Timeline {
    */
   async getHitWithNeighbors(id) {
     const { source } = this;
-    const index = this.tile(id)?.index ?? source.indexOf(id);
+    const index = this.tile(id)?.index ?? (await source.find(id).catch(() => -1));
     return index < 0
       ? []
       : Promise.all([-1, 0, 1].map((direction) => source.loadHitAt(index + direction).catch(() => null)));
@@ -397,16 +449,23 @@ export class Timeline {
    * every month that it passes.
    */
   async #loadMissing() {
-    if (this.isLoading || !this.missingIndexes.length) return;
-    this.isLoading = true;
-    const { source } = this;
-    await source.loadToward(this.missingIndexes[0]).catch(async ({ message, isRetryable }) => {
-      if (source === this.state?.results.source) showNotice(`${message} Trying again.`);
-      await sleep(isRetryable ? RETRY_DELAY_MS : PERMANENT_ERROR_RETRY_DELAY_MS);
-      if (source === this.state?.results.source) showNotice();
-    });
+    if (this.request || !this.missingIndexes.length) return;
+    this.request = new AbortController();
+    const { signal } = this.request;
+    let hasFailed = false;
+    /** @param {CaughtError} error */
+    const onRetry = (error) => {
+      hasFailed = true;
+      showRequestError(error);
+    };
+    try {
+      await keepTrying(() => this.source.loadToward(this.missingIndexes[0] ?? 0), { signal, onRetry });
+    } catch (error) {
+      return showRequestError(/** @type {CaughtError} */ (error));
+    }
 
-    this.isLoading = false;
+    if (hasFailed) showNotice();
+    this.request = null;
     if (!this.#isShown) return;
     if (this.layout.count < Math.min(this.source.count, this.source.seekableCount + UNDATED_LOOKAHEAD)) {
       this.#measure();

@@ -60,8 +60,10 @@ export class Scrubber {
     root.onlostpointercapture = () => root.classList.remove('dragging');
     root.onkeydown = (event) => {
       const sections = this.layout?.sections ?? [];
-      const previous = sections.findLast(({ y }) => y < this.y - POSITION_TOLERANCE_PIXELS);
-      const next = sections.find(({ y }) => y > this.y + POSITION_TOLERANCE_PIXELS);
+      // The position is negative until the panel above the timeline has scrolled away.
+      const top = Math.max(0, this.y);
+      const previous = sections.findLast(({ y }) => y < top - POSITION_TOLERANCE_PIXELS);
+      const next = sections.find(({ y }) => y > top + POSITION_TOLERANCE_PIXELS);
       const to = { ArrowUp: previous?.y ?? 0, ArrowDown: next?.y ?? this.y, Home: 0, End: this.#scrollRange() }[
         event.key
       ];

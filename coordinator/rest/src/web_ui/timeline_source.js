@@ -1,12 +1,14 @@
 // Provides random access to a timeline's images: newest first, then undated ones. Only a few pages are cached. The API
 // can start a listing at a time but not at an index, so image counts per period are used to map indexes to times.
-import { countImages, listImagesWithPost } from './api.js';
+import { countImages, listImagesWithPost, quoteString } from './api.js';
 import { fetchDateHistogram, takenBeforeFilter, toIsoString } from './dates.js';
 import { nonNull } from './ui.js';
 
 const PAGE_SIZE = 200;
 /** The number of images to keep cached on each side of the last requested index. */
 const CACHE_RADIUS = 5 * PAGE_SIZE;
+/** Images with the same time, or without one, can only be searched page by page. The search ends after this many. */
+const MAX_SCANNED_IMAGES = 100 * PAGE_SIZE;
 const DAY_MS = 24 * 60 * 60 * 1000;
 const SECOND_MS = 1000;
 const DEFAULT_ASPECT_RATIO = 4 / 3;
@@ -109,6 +111,44 @@ export class TimelineSource {
    */
   indexOf(id) {
     return [...this.hits].find(([, hit]) => hit?.id === id)?.[0] ?? -1;
+  }
+
+  /**
+   * Returns the index of any image, or -1 if the timeline does not have it.
+   * @param {string} id
+   */
+  async find(id) {
+    if (this.indexOf(id) >= 0) return this.indexOf(id);
+    const filter = { all_of: [this.filter, `id = ${quoteString(id, "'")}`] };
+    const [image] = (await listImagesWithPost(this.collection, { filter, page_size: 1 })).images;
+    if (!image) return -1;
+
+    // The image is among those with the same time, which follow all later ones.
+    const { time } = /** @type {{ time?: string }} */ (image.attributes.taken ?? image.file_attributes.taken ?? {});
+    const later = { filter: { all_of: [this.filter, `taken > ${time}`] } };
+    const first = time
+      ? (await countImages(this.collection, later, { linearizable: true })).image_count
+      : this.datedCount;
+    for (let index = first; index < Math.min(this.count, first + MAX_SCANNED_IMAGES); index += 1) {
+      if ((await this.loadHitAt(index))?.id === id) return index;
+    }
+    return -1;
+  }
+
+  /**
+   * Returns the index that corresponds to `previousIndex` in an earlier source for the same filter: that of the same
+   * image if it is still nearby, or else the same position in its month.
+   * @param {TimelineSource} previous
+   * @param {number} previousIndex
+   */
+  async findSamePlace(previous, previousIndex) {
+    const previousMonth = previous.months.find(({ index, count }) => previousIndex < index + count);
+    const month = previousMonth && this.months.find(({ from }) => from <= previousMonth.from);
+    const offset = previousIndex - (previousMonth?.index ?? previous.datedCount);
+    const estimate = Math.min(this.count - 1, (month?.index ?? this.datedCount) + offset);
+    await this.loadHitAt(estimate);
+    const index = this.indexOf(previous.hits.get(previousIndex)?.id ?? null);
+    return index < 0 ? estimate : index;
   }
 
   /** @param {number} index */

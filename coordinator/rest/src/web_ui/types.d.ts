@@ -43,10 +43,18 @@ type Child = Maybe<Node | string | false | 0>;
 
 /** A caught error, which may or may not be an `ApiError`. */
 type CaughtError = Error & Partial<import('./api.js').ApiError>;
-/** Options for `fetch`. With `noKeyPrompt`, a 401 response fails instead of prompting for an API key. */
-type RequestOptions = Omit<RequestInit, 'headers'> & { noKeyPrompt?: boolean; headers?: Record<string, string> };
+/**
+ * Options for `fetch`. `timeoutMs` limits each attempt. Transient errors are retried for `retryForMs`, and reported to
+ * `onRetry`.
+ */
+type RequestOptions = Omit<RequestInit, 'headers'> & {
+  headers?: Record<string, string>;
+  timeoutMs?: number;
+  retryForMs?: number;
+  onRetry?(error: CaughtError): void;
+};
 /** Query string parameters. */
-type Params = Record<string, string | number | boolean | number[]>;
+type Params = Record<string, string | number | boolean | number[] | string[]>;
 
 /** One weighted part of a search query: an image file, a stored image or a text. */
 interface Target {
@@ -71,6 +79,9 @@ type Query =
 /** The decoded query image. The pixels of a cross-origin image cannot be read. */
 type QueryImage = HTMLImageElement & { isCrossOrigin?: boolean };
 
+/** A file or folder that the user has dropped, pasted or chosen. */
+type DroppedItem = File | FileSystemEntry;
+
 /** An image that the user marked as a positive or negative example. */
 interface Feedback {
   id: string;
@@ -83,11 +94,27 @@ type ImageAction = Feedback['direction'] | 'like';
 /** A search hit, or a listed image, which has no score. */
 type Hit = Partial<Rest.Hit> & { id: string; aspectRatio?: number };
 /** The element that shows a hit. In a timeline, `index` is its position in `source`. */
-type Tile = HTMLElement & { hit: Hit; captionAttribute?: string; index: number; source?: object };
+type Tile = HTMLElement & {
+  hit: Hit;
+  captionAttribute?: string;
+  isWholeFile?: boolean;
+  index: number;
+  source?: object;
+};
 
 interface TileActions {
   open(hit: Hit): void;
   runAction(action: ImageAction, hit: Hit, tile: Tile): void;
+}
+
+type ValueType = 'string' | 'number' | 'boolean' | 'date';
+
+/** An attribute that `count` images of a collection have. Its origin is a user, the file, a computed field, or Omma. */
+interface Attribute {
+  name: string;
+  count: number;
+  types: ValueType[];
+  origin: 'user' | 'file' | 'field' | 'internal';
 }
 
 type PeriodUnit = 'day' | 'month' | 'year';
@@ -112,14 +139,17 @@ interface Results extends Partial<Omit<Rest.Search, 'hits'>> {
   hits: Hit[];
   /** Appends the next page to `hits`. Null after the last page. */
   loadMore?: ((signal?: AbortSignal) => Promise<void>) | null;
-  isLoading?: boolean;
   /** The total number of images in the listing. */
   count?: number;
   /** Whether the listing has only the first frame or page of each video and document. */
   hasWholeFiles?: boolean;
+  /** Whether the search has no good match, and its possible matches take their place. */
+  hasPossibleMatches?: boolean;
   /** Set instead of `hits` if the results are shown as a timeline. */
   dates?: DateHistogram;
   source?: import('./timeline_source.js').TimelineSource;
+  /** How far a reload has moved the images at the top of the viewport. */
+  indexShift?: number;
   /** The mean aspect ratio of the timeline's first images. */
   meanAspectRatio?: number;
 }
@@ -146,12 +176,13 @@ interface State {
   results?: Results;
   /** The collection as it was when the results were requested. */
   collectionInfo?: Rest.Collection;
-  /** Whether the results must be reloaded, because images were hidden or edited. */
-  isStale?: boolean;
+  /** The data version when the results were requested. They are outdated once it differs. */
+  version?: number;
+  loadedAt?: number;
   /** The number of images that match the filter, if one is set. */
   filteredCount?: number;
-  /** Whether any image in the collection has a date. */
-  hasDates?: boolean;
+  /** The attributes of the whole collection. */
+  attributes?: Attribute[];
   scroll?: number;
   /** The scroll position in a timeline: the viewport starts `offset` pixels below the row of image `index`. */
   scrollAnchor?: { index: number; offset: number };
@@ -161,12 +192,10 @@ interface State {
 
 type LoadedState = State & { results: Results };
 
-/** `animateFrom` is the element that the view transition starts from, and `prefetched` a search already in flight. */
+/** `animateFrom` is the element that the view transition starts from. */
 interface NavigateOptions {
   historyMode?: 'push' | 'replace';
   animateFrom?: Maybe<HTMLElement>;
-  retryDelayMs?: number;
-  prefetched?: Maybe<Promise<Results>>;
   /** A notice to show to the user after the navigation. */
   note?: string;
 }
@@ -177,8 +206,6 @@ interface AppActions {
   open(id: string): void;
   /** Clears the search. */
   clear(): void;
-  /** Reports the images that the 2D map view shows, so that the app can suggest filters from their attributes. */
-  onMapPointsDrawn(images: Hit[]): void;
 }
 
 /** Displayed images, through which the viewer can step. */
@@ -194,11 +221,10 @@ interface View {
   imageList?: ImageList;
   show(collection: string | undefined, subpath: string | undefined, search: State): void;
   leave(): void;
-  invalidate?(): void;
 }
 
 interface ViewModule<T> {
-  open(root: HTMLElement, onChange: () => void, app: AppActions): T;
+  open(root: HTMLElement, app: AppActions): T;
 }
 
 /** An image's attributes and OCR lines. `custom` has the user's attributes; `all` adds file metadata and fields. */
@@ -215,11 +241,25 @@ interface Thumbnail {
   image: HTMLImageElement;
   /** The aspect ratio. It is set by the time `ready` resolves. */
   aspectRatio?: number;
+  /** Resolves when the image is up to date, or after a few seconds without a response. */
   ready: Promise<void>;
   resolveReady(): void;
   details: Promise<ImageDetails>;
   resolveDetails(details: ImageDetails): void;
-  isRequested?: boolean;
+  /** Identifies the pixels in `image`. Empty if the image does not exist, and unset while they have to be fetched. */
+  content?: string;
+  /** Identifies the attributes in `details`. */
+  detailsKey?: string;
+  /** The data version at the time of the latest request. */
+  version?: number;
+  /** Whether the entry waits for a response. */
+  isPending?: boolean;
+  /** Whether the entry was taken out of the queue, because nothing showed it. */
+  isSkipped?: boolean;
+  /** Whether `clearThumbnailQueue` must leave it in the queue. */
+  isAwaited?: boolean;
+  /** Whether `ready` has ever resolved. */
+  wasReady?: boolean;
   isLoaded?: boolean;
   /** Whether the image has neither a stored thumbnail nor an original that the browser could load. */
   isMissing?: boolean;
@@ -254,5 +294,8 @@ interface UserDecision {
   not_duplicates?: { ids: string[] }[];
 }
 
-/** Reverts a change. Resolves to true if the view is up to date and needs no reload. */
-type Undo = () => Promise<boolean | undefined>;
+/** Reverts a change to duplicates. `undo` resolves to a message for the user. */
+interface DuplicateStep {
+  collection: string;
+  undo(): Promise<string>;
+}

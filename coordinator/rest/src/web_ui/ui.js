@@ -2,6 +2,8 @@
 
 const ANNOUNCE_DELAY_MS = 400;
 const TOAST_DURATION_MS = 4500;
+const STYLE_SHEET_RETRY_DELAY_MS = 2000;
+const MAX_STYLE_SHEET_ATTEMPTS = 300;
 
 /**
  * @template {string} Selector
@@ -46,10 +48,22 @@ export function el(name, properties = {}, ...children) {
   return node;
 }
 
-/** @param {number} ms */
-export const sleep = (ms) =>
+/**
+ * Resolves after `ms`, which may be infinite, or as soon as `signal` is aborted.
+ * @param {number} ms
+ * @param {Maybe<AbortSignal>} [signal]
+ * @returns {Promise<void>}
+ */
+export const sleep = (ms, signal) =>
   new Promise((resolve) => {
-    setTimeout(resolve, ms);
+    if (signal?.aborted) return resolve();
+    const finish = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', finish);
+      resolve();
+    };
+    const timer = ms === Infinity ? undefined : setTimeout(finish, ms);
+    signal?.addEventListener('abort', finish);
   });
 
 /**
@@ -59,20 +73,34 @@ export const sleep = (ms) =>
 const loadedModules = {};
 
 /**
- * Loads the module and the style sheet of a view on first use. Resolves to the module's exports.
+ * Loads a style sheet, and waits for the server if it is down. Resolves to whether it has succeeded.
+ * @param {string} href
+ */
+async function loadStyleSheet(href) {
+  for (let attempt = 0; attempt < MAX_STYLE_SHEET_ATTEMPTS; attempt += 1) {
+    const link = el('link', { rel: 'stylesheet', href });
+    /** @type {Event} */
+    const { type } = await new Promise((done) =>
+      document.head.append(Object.assign(link, { onload: done, onerror: done })),
+    );
+    if (type === 'load') return true;
+    link.remove();
+    await sleep(STYLE_SHEET_RETRY_DELAY_MS);
+  }
+  return false;
+}
+
+/**
+ * Loads the style sheet and the module of a view on first use. Resolves to the module's exports.
  * @param {string} name
  */
 export function loadUiModule(name) {
-  const loadStyleSheet = () =>
-    new Promise((onload, onerror) => {
-      document.head.append(el('link', { rel: 'stylesheet', href: `assets/${name}.css`, onload, onerror }));
-    });
-  loadedModules[name] ??= Promise.all([import(`./${name}.js`), loadStyleSheet()]).then(
-    ([module]) => module,
-    () => {
+  // A browser never repeats an import that has failed, so the style sheet must first show that the server is up.
+  loadedModules[name] ??= loadStyleSheet(`assets/${name}.css`)
+    .then((isLoaded) => (isLoaded ? import(`./${name}.js`) : Promise.reject()))
+    .catch(() => {
       throw new Error('A part of this page could not be loaded. Please reload it.');
-    },
-  );
+    });
   return loadedModules[name];
 }
 
@@ -229,4 +257,22 @@ export async function withViewTransition(from, update, getTarget) {
   transition.finished.finally(() => {
     if (target) target.style.viewTransitionName = '';
   });
+}
+
+/** @param {string} pathData An SVG path in a 20 × 20 view box. */
+export function icon(pathData) {
+  const [svg, path] = ['svg', 'path'].map((name) => document.createElementNS('http://www.w3.org/2000/svg', name));
+  for (const [name, value] of Object.entries({
+    viewBox: '0 0 20 20',
+    fill: 'none',
+    stroke: 'currentColor',
+    'stroke-width': '1.8',
+    'aria-hidden': 'true',
+  })) {
+    svg.setAttribute(name, value);
+  }
+
+  path.setAttribute('d', pathData);
+  svg.append(path);
+  return svg;
 }

@@ -3,20 +3,31 @@ import { auth } from './api.js';
 import { describeBox, drawBox } from './bounding_box.js';
 import { cropToCanvas } from './crop.js';
 import { bindDownloadButton, downloadOriginal, downloadThumbnail } from './download.js';
+import { pageId } from './file_tiles.js';
 import { formatTime, hitTitle, parseFrameId } from './moments.js';
 import { fetchOriginal } from './originals.js';
 import { cliCommand } from './panel.js';
 import { selection, showSelectionLimit } from './selection.js';
 import { describeKeywordMatches, showOcrLines } from './text_matches.js';
 import { getImageDetails, getThumbnail, originalUrl } from './thumbnails.js';
-import { $, copyToClipboard, el, renderWithInlineCode, formatValue, loadUiModule, nonNull, showToast } from './ui.js';
+import {
+  $,
+  copyToClipboard,
+  el,
+  eventTarget,
+  formatValue,
+  loadUiModule,
+  nonNull,
+  renderWithInlineCode,
+  showToast,
+} from './ui.js';
 import { ViewerGestures } from './viewer_gestures.js';
 import { ViewerImage } from './viewer_image.js';
 
 /** @typedef {import('./player.js').Player} Player */
 
 /** File attributes that are too long to display, or mean nothing to a user. */
-const UNLISTED_ATTRIBUTES = ['page_text', 'file_digest', 'file_proof'];
+const UNLISTED_ATTRIBUTES = ['boxes', 'file_digest', 'file_proof', 'has_place', 'has_raster_content', 'page_text'];
 /** The attributes of a frame that the player already shows, or that say little about the video. */
 const FRAME_ATTRIBUTES = ['video', 'second', 'end_second', 'live', 'width', 'height', 'taken_source', 'software'];
 
@@ -53,12 +64,12 @@ function formatMetadata({
     .filter(Boolean)
     .join(', ');
   const place = latitude != null && longitude != null && `${latitude.toFixed(4)}, ${longitude.toFixed(4)}`;
-  // Omit empty values, and the coordinates on the embedding map, such as `map.x`.
+  // Omit empty values, Omma's own, and the coordinates on the embedding map, such as `map.x`.
   const entries = Object.entries({ taken, camera, folder, place, colors, ...rest, file }).filter(
-    ([name, value]) => value && !/\.[xy]$/.test(name),
+    ([name, value]) => value && !/\.[xy]$|^omma\./.test(name),
   );
   return entries.map(([name, value]) => [
-    name[0].toUpperCase() + name.slice(1).replace('_', ' '),
+    name[0].toUpperCase() + name.slice(1).replaceAll('_', ' '),
     formatValue(nonNull(value)),
   ]);
 }
@@ -152,6 +163,7 @@ function downloadControl(collection, id, player) {
 export class Viewer {
   /** @type {string | null} */
   id = null;
+  collection = '';
   /** @type {Player | undefined} */
   player;
 
@@ -186,8 +198,45 @@ export class Viewer {
   /** @param {KeyboardEvent} event */
   #handleKey(event) {
     const direction = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
-    if (this.gestures) this.gestures.handleKey(event);
-    else if (direction && !event.altKey && !document.fullscreenElement) this.step(direction);
+    const pageDirection = { PageUp: -1, PageDown: 1 }[event.key];
+    // On the seek bar, these keys seek.
+    if (pageDirection && !event.ctrlKey && !eventTarget(event).matches('[type=range]')) {
+      event.preventDefault();
+      this.#turnPage(pageDirection);
+    } else if (this.gestures) {
+      this.gestures.handleKey(event);
+    } else if (direction && !event.altKey && !document.fullscreenElement) {
+      this.step(direction);
+    }
+  }
+
+  /**
+   * Opens the adjacent page of a document. For any other image, opens the adjacent hit.
+   * @param {number} direction
+   */
+  async #turnPage(direction) {
+    const { collection } = this;
+    const id = nonNull(this.id);
+    const { page, pages } = (await getImageDetails(collection, id)).all;
+    const nextId = Number(pages) > 1 && pageId(id, Number(page) + direction);
+    const isStored = nextId && (await getImageDetails(collection, nextId)).all.page;
+    if (this.id !== id) return;
+    if (!nextId) this.step(direction);
+    else if (isStored) this.open(nextId);
+  }
+
+  /**
+   * Moves the focus to the successor of a control that was just replaced, so that pressing Enter again repeats its
+   * action, and never another one.
+   * @param {Element} previous
+   */
+  #restoreFocus(previous) {
+    /** @param {Element} control */
+    const nameOf = (control) => `${control.tagName} ${control.ariaLabel ?? control.textContent}`;
+    /** @type {NodeListOf<HTMLElement>} */
+    const controls = this.dialog.querySelectorAll(':is(.viewer-tools, .info-bar) :is(a, :enabled)');
+    const successor = [...controls].find((control) => nameOf(control) === nameOf(previous));
+    (successor ?? this.dialog).focus(successor?.matches('.primary') ? { focusVisible: false } : {});
   }
 
   get image() {
@@ -201,12 +250,14 @@ export class Viewer {
    */
   async show(id, { collection, state, neighbors }) {
     this.id = id;
+    this.collection = collection;
     const thumbnail = getThumbnail(collection, id);
     const [[previous, current, next]] = await Promise.all([neighbors, thumbnail.ready]);
     const player = parseFrameId(id) ? await createPlayer(thumbnail, state) : undefined;
     const hit = current ?? { id };
     if (this.id !== id) return;
 
+    const focused = this.dialog.open && document.activeElement;
     this.player?.stop();
     this.player = player;
     const content = player ?? new ViewerImage(thumbnail);
@@ -222,6 +273,7 @@ export class Viewer {
     this.#showDetails(collection, id);
     if (content instanceof ViewerImage) this.#startImage(content, hit, next);
     else this.#startPlayer(content);
+    if (focused) this.#restoreFocus(focused);
   }
 
   /** @param {Player} player */
@@ -230,7 +282,7 @@ export class Viewer {
     player.start(this.open, (explanation, hasFile) => {
       this.dialog.append(expandableNotice('Frames only', explanation));
       if (hasFile) return;
-      const download = () => downloadThumbnail(player.content.collection, player.frameId);
+      const download = async () => downloadThumbnail(player.content.collection, await player.findCurrentFrame());
       bindDownloadButton($('#download'), 'Download frame', download);
     });
   }
@@ -263,7 +315,15 @@ export class Viewer {
    */
   #renderInfoBar(collection, hit, { previous, next }) {
     const { id } = hit;
-    const run = (/** @type {ImageAction} */ action) => this.runAction(action, this.player?.frameId ?? id);
+    /** @param {ImageAction} action */
+    const run = async (action) => {
+      try {
+        const imageId = (await this.player?.findCurrentFrame()) ?? id;
+        if (this.id === id) this.runAction(action, imageId);
+      } catch (error) {
+        showToast(/** @type {Error} */ (error).message);
+      }
+    };
     const detailList = el(
       'dl',
       {},
@@ -281,7 +341,11 @@ export class Viewer {
      * @param {boolean} [disabled]
      */
     const iconButton = (text, title, onclick, disabled) =>
-      el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
+      el(
+        'button',
+        { className: 'plain step', 'data-repeatable': true, title, 'aria-label': title, onclick, disabled },
+        text,
+      );
     return el(
       'div',
       { className: 'info-bar' },

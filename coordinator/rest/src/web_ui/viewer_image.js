@@ -10,7 +10,8 @@ import { ZOOM_STEP, Zoom } from './viewer_zoom.js';
  * @param {string} symbol
  * @param {() => void} onclick
  */
-const zoomButton = (title, symbol, onclick) => el('button', { title, 'aria-label': title, onclick }, symbol);
+const zoomButton = (title, symbol, onclick) =>
+  el('button', { title, 'aria-label': title, 'data-repeatable': true, onclick }, symbol);
 
 export class ViewerImage {
   /** Holds the image, followed by its overlays. */

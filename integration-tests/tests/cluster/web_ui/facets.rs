@@ -5,7 +5,7 @@ use super::*;
 
 /// Stores the products 0 to 14, which have the same embedding, and the product 15, which has the opposite one.
 const CREATE_COLLECTION: &str = "(async () => {
-    const { createCollection, fetchJson, jsonPost } = await import('./assets/api.js');
+    const { fetchJson, jsonPost } = await import('./assets/api.js');
     const { embeddings } = await fetchJson('v1/collections/samples/images/%3Cscript%3E?include_embeddings=true');
     const [embedding] = Object.values(embeddings);
     const images = Array.from({ length: 16 }, (_, i) => ({
@@ -16,7 +16,7 @@ const CREATE_COLLECTION: &str = "(async () => {
             ...Object.fromEntries(Array.from({ length: 9 }, (_, n) => [`code${n}`, `D-${i}`])),
         },
     }));
-    await createCollection('shop');
+    await fetchJson('v1/collections/shop', { method: 'PUT' });
     await fetchJson('v1/collections/shop/images', jsonPost({ images }));
 })()";
 

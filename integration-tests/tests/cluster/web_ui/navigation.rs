@@ -5,11 +5,15 @@ use super::*;
 /// The centers of the tabs, rounded to pixels.
 const TAB_POSITIONS: &str = "[...document.querySelectorAll('#tabs a')].map((tab) => tab.getBoundingClientRect())
     .map(({ x, y, width, height }) => [x + width / 2, y + height / 2].map(Math.round)).join(' ')";
-/// Whether the search box is wide enough for the placeholder that is shown on devices with a mouse.
-const PLACEHOLDER_FITS: &str = "(() => {
-    const input = document.querySelector('#text');
+/// Whether the search box is wide enough for the placeholder that is shown on devices with a mouse, and the header for
+/// all of its controls, even with a long name and count.
+const HEADER_FITS: &str = "(() => {
+    document.querySelector('#collection').selectedOptions[0].textContent = 'holiday-photos-of-the-whole-family';
+    document.querySelector('#count').textContent = '1,234,567 files, 123,456 hidden';
+    document.querySelector('#change-key').hidden = false;
+    const [input, header] = ['#text', 'header'].map((selector) => document.querySelector(selector));
     input.value = 'Search, or drop an image';
-    const fits = input.scrollWidth <= input.clientWidth;
+    const fits = [input, header].every((element) => element.scrollWidth <= element.clientWidth);
     input.value = '';
     return fits;
 })()";
@@ -36,9 +40,9 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.wait("document.querySelector('.query-image') !== null").await?;
     browser.resize(1024, 900).await?;
     browser.wait(IS_FILTER_LABELED).await?;
-    for width in [1200, 1280] {
+    for width in [1200, 1241, 1280, 1601] {
         browser.resize(width, 900).await?;
-        browser.wait(PLACEHOLDER_FITS).await?;
+        browser.wait(HEADER_FITS).await?;
     }
     Ok(())
 }

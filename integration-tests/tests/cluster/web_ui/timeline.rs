@@ -55,12 +55,20 @@ const SMALL_COLLECTION_STEPS: &[(&str, &str)] = &[
     ("click('d', { shiftKey: true })", "ids('.is-selected') === 'b,a,d'"),
     ("$('#selection-bar .plain').click()", "$('#set-attribute').open"),
     (
-        "$('#set-name').value = 'stars'; $('#set-value').value = '5'; $('#set-attribute .primary').click()",
-        "!$('#set-attribute').open",
+        "$('#set-name').value = 'stars'; $('#set-value').value = '5'; $('#set-value').form.oninput()",
+        "!$('#set-attribute .primary').disabled",
+    ),
+    (
+        "$('#set-attribute .primary').click()",
+        "texts('#change-notice span') === 'Set stars on 3 images.' && $('#selection-bar').hidden",
     ),
     (
         "setFilter('stars > 4')",
         "ids('.hit') === 'b,a,d' && texts('#count') === '3 of 4 images'",
+    ),
+    (
+        "click('b', { ctrlKey: true }); click('a', { ctrlKey: true }); click('d', { ctrlKey: true })",
+        "texts('#selection-bar b') === '3 selected'",
     ),
     (
         "setFilter('')",
