@@ -19,6 +19,8 @@ use omma_proto::v1::{
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::erasure::trace;
+use super::feed;
 use super::step::{Change, FRAME_SECONDS, FRAMES, Id, Outcome, PHOTO_FILES, User, Values, Write, parse_frame};
 use crate::interactions::{TIMEOUT, found_ids, sample, store};
 
@@ -73,6 +75,7 @@ impl Api {
         let mut image = image_from_content(id, self.files[values.file].content.clone());
         image.attributes.insert("public".into(), boolean(values.is_public));
         image.attributes.insert("title".into(), string(values.title));
+        image.attributes.insert("trace".into(), string(trace(id, values.file)));
         if let Some((_, second)) = parse_frame(id) {
             image
                 .attributes
@@ -269,7 +272,7 @@ async fn create_collection(omma: &Omma) -> Result<()> {
         ..Default::default()
     };
     omma.create_subscription(request).await?;
-    Ok(())
+    feed::create(omma).await
 }
 
 async fn create_files(omma: &Omma) -> Result<Vec<ImageFile>> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use omma_proto::v1::EventKind;
 
 use super::checks::Check;
 use super::step::{Change, Outcome, User};
@@ -15,16 +16,24 @@ pub(super) enum Disruption {
     CoordinatorKill,
     AddedGroups,
     RemovedGroups,
+    AddedReplicas,
+    RemovedReplicas,
+    NewReadReplica,
+    Erasure,
     IncrementalRestore,
     Undelete,
 }
 
-const DISRUPTIONS: [Disruption; 7] = [
+const DISRUPTIONS: [Disruption; 11] = [
     Disruption::NodeKill,
     Disruption::ClusterKill,
     Disruption::CoordinatorKill,
     Disruption::AddedGroups,
     Disruption::RemovedGroups,
+    Disruption::AddedReplicas,
+    Disruption::RemovedReplicas,
+    Disruption::NewReadReplica,
+    Disruption::Erasure,
     Disruption::IncrementalRestore,
     Disruption::Undelete,
 ];
@@ -45,6 +54,17 @@ const RACE_DISRUPTIONS: [Disruption; 5] = [
     Disruption::CoordinatorKill,
     Disruption::AddedGroups,
     Disruption::RemovedGroups,
+];
+
+/// The disruptions that must overlap with an erasure.
+const ERASURE_DISRUPTIONS: [Disruption; 7] = [
+    Disruption::NodeKill,
+    Disruption::ClusterKill,
+    Disruption::AddedGroups,
+    Disruption::RemovedGroups,
+    Disruption::AddedReplicas,
+    Disruption::RemovedReplicas,
+    Disruption::NewReadReplica,
 ];
 
 /// A [`Change`] without its values.
@@ -107,11 +127,27 @@ pub(super) enum Goal {
     Write(Outcome),
     SubscriptionEvent,
     QuerySampleLoaded,
+    FeedEvent(EventKind),
+    /// The feed's cache had images directly after a disruption.
+    Feed(Disruption),
+    /// The disks had deleted data before an erasure.
+    DeletedDataOnDisk,
+    DisruptedErasure(Disruption),
+    /// A new replica has received a vector index, instead of building it.
+    ShippedSegments,
 }
 
 /// Fails unless a run has reached all goals.
 pub(super) fn check(reached: &BTreeSet<Goal>) -> Result<()> {
-    let mut missing = vec![Goal::SubscriptionEvent, Goal::QuerySampleLoaded];
+    let mut missing = vec![
+        Goal::SubscriptionEvent,
+        Goal::QuerySampleLoaded,
+        Goal::DeletedDataOnDisk,
+        Goal::ShippedSegments,
+    ];
+    missing.extend([EventKind::Matched, EventKind::Unmatched, EventKind::Deleted].map(Goal::FeedEvent));
+    missing.extend(DISRUPTIONS.map(Goal::Feed));
+    missing.extend(ERASURE_DISRUPTIONS.map(Goal::DisruptedErasure));
     missing.extend(required_races().into_iter().map(Goal::JobRace));
     missing.extend(RACE_DISRUPTIONS.map(Goal::DisruptedJobRace));
     missing.extend([WriteKind::Upsert, WriteKind::SetOther, WriteKind::Delete].map(Goal::RestoreRace));

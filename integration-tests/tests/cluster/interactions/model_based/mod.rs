@@ -1,9 +1,10 @@
 //! A model-based test of the features that keep state, in combination.
 //!
-//! A run writes to one collection of a three-node cluster. It also backs up, restores, deletes and undeletes the
-//! collection, reshards, and kills processes during these operations. After each step, it compares the cluster with a
-//! reference model, both with and without a namespace. Jobs by filter and restores stay unfinished over several steps,
-//! so that they race against writes.
+//! A run writes to one collection of a cluster with four nodes and a read replica. It also backs up, restores, deletes
+//! and undeletes the collection, reshards, changes the replication factor, replaces the read replica, erases deleted
+//! data, and kills processes during these operations. After each step, it compares the cluster with a reference model,
+//! both with and without a namespace. Jobs by filter and restores stay unfinished over several steps, so that they race
+//! against writes.
 //!
 //! Operations run one at a time, and are retried until they succeed, so the model has only one possible state. The
 //! chaos tests cover concurrent clients. A seed repeats the steps, but not their timing.
@@ -11,6 +12,8 @@
 mod api;
 mod checks;
 mod coverage;
+mod erasure;
+mod feed;
 mod jobs;
 mod model;
 mod nodes;
@@ -29,7 +32,7 @@ use self::run::Run;
 use self::step::Operation;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: kills and reshards three nodes"]
+#[ignore = "slow: kills and reshards five nodes"]
 async fn the_cluster_agrees_with_the_model() -> Result<()> {
     test_seed("model_based", seed("model_based"), 20).await
 }
@@ -74,5 +77,5 @@ async fn run_steps(run: &mut Run, nodes: &mut Nodes, seed: u64, random_steps: us
         run.step(nodes, step).await?;
     }
     run.step(nodes, Operation::AwaitJobs.into()).await?;
-    run.step(nodes, Operation::Settle.into()).await
+    run.step(nodes, Operation::Erase.into()).await
 }

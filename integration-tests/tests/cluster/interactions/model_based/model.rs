@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::feed::Cache;
 use super::jobs::UnfinishedJobs;
 use super::step::{
     Change, FRAME_SECONDS, FRAMES, Id, Job, KEYWORD, Outcome, PHOTO_FILES, User, Values, Write, namespace_of,
@@ -48,6 +49,8 @@ pub(super) struct Collection {
     /// The subscription's events after `cursor`.
     pub(super) unread_events: Vec<Id>,
     pub(super) cursor: String,
+    /// The state of a client that follows the change feed.
+    pub(super) cache: Cache,
 }
 
 /// Consecutive frames of one video that have the same embedding.

@@ -1,15 +1,19 @@
 //! Starts the cluster under test, kills its processes, and waits for its recovery.
 
+use std::path::Path;
+
 use anyhow::{Result, anyhow, ensure};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
+use omma_integration_tests::admin;
+use omma_integration_tests::chaos::scaling::wait_for_read_replicas;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, not_converged};
 use omma_integration_tests::models;
 use tempfile::NamedTempFile;
 
 use super::api::Api;
-use super::step::{Kill, NAMESPACE, NODES, Victim};
+use super::step::{Kill, MIN_REPLICATION, NAMESPACE, NODES, READ_REPLICA, VOTERS, Victim};
 use crate::interactions::TIMEOUT;
 use crate::slots;
 
@@ -20,7 +24,17 @@ const SHARD_FLAGS: [&str; 4] = [
     "--snapshot-every=16",
     "--keep-logs=4",
 ];
-pub(super) const INITIAL_GROUPS: usize = 2;
+pub(super) const INITIAL_LAYOUT: Layout = Layout {
+    groups: 2,
+    replication: MIN_REPLICATION,
+};
+
+/// The number of shard groups, and of the voters in each.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    pub(super) groups: usize,
+    pub(super) replication: usize,
+}
 
 pub(super) struct Nodes {
     cluster: Cluster,
@@ -45,8 +59,9 @@ impl Nodes {
         std::fs::write(&key_file, [operator.line, seller.line].join("\n"))?;
 
         let options = ClusterOptions {
-            shard_nodes: NODES,
-            groups: INITIAL_GROUPS,
+            shard_nodes: VOTERS,
+            groups: INITIAL_LAYOUT.groups,
+            replication: INITIAL_LAYOUT.replication,
             api_key: Some(operator.key.clone()),
             ..ClusterOptions::named(name)
         };
@@ -54,7 +69,8 @@ impl Nodes {
             .shard_flags(&SHARD_FLAGS)
             .shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])
             .coordinator_flags(&["--api-keys", &key_file.path().to_string_lossy()]);
-        let cluster = Cluster::start(options).await?;
+        let mut cluster = Cluster::start_large(options).await?;
+        ensure!(cluster.add_read_replica()? == READ_REPLICA);
 
         let api = Api::set_up(cluster.address()?, &operator.key, &seller.key).await?;
         Ok((
@@ -84,6 +100,26 @@ impl Nodes {
         }
     }
 
+    pub(super) fn replace_read_replica(&mut self) -> Result<()> {
+        let process = self.cluster.shard_process(READ_REPLICA)?;
+        if process.pid().is_some() {
+            process.terminate(TIMEOUT)?;
+        }
+        // A read replica keeps its data if it was killed, or while a group has no leader.
+        self.cluster.wipe(READ_REPLICA)?;
+        self.restart_killed_nodes()
+    }
+
+    pub(super) fn data_folder(&self, node: usize) -> Result<&Path> {
+        self.cluster.data_folder(node)
+    }
+
+    /// Whether `node` has received segments of a vector index since its latest start.
+    pub(super) async fn has_received_segments(&self, node: usize) -> Result<bool> {
+        let samples = admin::metrics(self.cluster.admin_ports()[node]).await?;
+        Ok(admin::sum(&samples, "omma_index_received_vectors_total", &[]).is_some_and(|count| count > 0.0))
+    }
+
     /// Restarts the nodes that the test has killed. Fails if a node has exited by itself.
     fn restart_killed_nodes(&mut self) -> Result<()> {
         for (node, log_offset) in self.log_offsets.iter_mut().enumerate() {
@@ -97,30 +133,34 @@ impl Nodes {
         Ok(())
     }
 
-    /// Waits until all nodes run, and have identical replicas of `groups` shard groups.
-    pub(super) async fn settle(&mut self, groups: usize) -> Result<()> {
+    /// Waits until all nodes run, and have identical replicas in this layout.
+    pub(super) async fn settle(&mut self, Layout { groups, replication }: Layout) -> Result<()> {
         self.restart_killed_nodes()?;
         slots::shared(&self.cluster, groups).await?;
 
         let shape = Shape {
+            nodes: VOTERS,
             groups,
-            ..self.cluster.shape()
+            replication,
         };
         let has_converged = async |_: &Cluster, status| match not_converged(&status, shape) {
             Some(reason) => Err(anyhow!(reason)),
             None => Ok(()),
         };
-        self.cluster.wait_until("converged", TIMEOUT, has_converged).await
+        self.cluster.wait_until("converged", TIMEOUT, has_converged).await?;
+        wait_for_read_replicas(&self.cluster).await
     }
 
-    /// Waits until each node has loaded the supplied query sample for an index since its latest start.
-    pub(super) async fn wait_for_query_samples(&self) -> Result<()> {
+    /// Waits until `node_count` nodes have loaded the supplied query sample for an index since their latest start.
+    pub(super) async fn wait_for_query_samples(&self, node_count: usize) -> Result<()> {
         let is_load = |line: &str| line.contains("loaded a query sample") && line.contains("supplied queries");
         let are_loaded = async |cluster: &Cluster, _| {
+            let mut loaded = Vec::new();
             for (node, log_offset) in self.log_offsets.into_iter().enumerate() {
                 let log = cluster.shard_process(node)?.log()?;
-                ensure!(log[log_offset..].lines().any(is_load), "node {node} has not loaded it");
+                loaded.extend(log[log_offset..].lines().any(is_load).then_some(node));
             }
+            ensure!(loaded.len() >= node_count, "only the nodes {loaded:?} have loaded it");
             Ok(())
         };
         self.cluster

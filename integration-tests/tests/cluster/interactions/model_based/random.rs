@@ -8,8 +8,8 @@ use rand::seq::IteratorRandom;
 
 use super::model::{Collection, Model};
 use super::step::{
-    Change, FRAMES, Id, Job, Kill, NODES, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
-    namespace_of,
+    Change, FRAMES, Id, Job, Kill, MIN_REPLICATION, NODES, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, VOTERS,
+    Values, Victim, Write, namespace_of,
 };
 
 const MAX_GROUPS: usize = 4;
@@ -19,6 +19,8 @@ pub(super) fn step(rng: &mut StdRng, model: &Model) -> Step {
     let operation = match (&model.live, rng.random_range(0..100)) {
         (Some(_), 0..4) | (None, 0..20) => Operation::Reshard(rng.random_range(1..=MAX_GROUPS)),
         (Some(_), 4..6) | (None, 20..30) => Operation::Settle,
+        (_, 94..97) => Operation::Replicate(rng.random_range(MIN_REPLICATION..=VOTERS)),
+        (_, 97..) => Operation::ReplaceReadReplica,
         (None, _) if model.interrupted_restore.is_some() => {
             let backup = &model.backups[model.interrupted_restore.unwrap_or_default()];
             Operation::ResumeRestore(write(rng, &backup.collection))
@@ -27,6 +29,7 @@ pub(super) fn step(rng: &mut StdRng, model: &Model) -> Step {
         (None, _) => restore(rng, model),
         (Some(collection), _) if !model.jobs.is_empty() => operation_during_jobs(rng, collection),
         (Some(_), 16..24) => Operation::QueueJob(job(rng)),
+        (Some(_), 24..28) => Operation::Erase,
         (Some(_), 6..11) => Operation::BackUp,
         (Some(_), 11..16) => Operation::DeleteCollection,
         (Some(collection), _) => image_operation(rng, collection),
@@ -49,8 +52,8 @@ fn restore(rng: &mut StdRng, model: &Model) -> Operation {
 
 fn kill(rng: &mut StdRng, operation: Operation) -> Option<Kill> {
     let (probability, max_delay_millis) = match operation {
-        Operation::Settle | Operation::InterruptRestore(_) => return None,
-        Operation::ResumeRestore(_) => (0.5, 500),
+        Operation::Settle | Operation::InterruptRestore(_) | Operation::ReplaceReadReplica => return None,
+        Operation::ResumeRestore(_) | Operation::Replicate(_) | Operation::Erase => (0.5, 500),
         Operation::Write(_) | Operation::Rename { .. } => (0.04, 40),
         Operation::DeleteCollection | Operation::Undelete(_) => (0.2, 40),
         Operation::QueueJob(_) | Operation::ReleaseJobs | Operation::AwaitJobs => (0.3, 100),

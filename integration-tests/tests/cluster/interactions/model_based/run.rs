@@ -11,11 +11,13 @@ use omma_common::error::Reason;
 use super::api::{Api, COLLECTION, SUBSCRIPTION};
 use super::checks::{Check, Checker, compare};
 use super::coverage::{Disruption, Goal};
+use super::erasure::{self, Traces};
+use super::feed::{self, Cache};
 use super::model::{Backup, Collection, Model};
-use super::nodes::{INITIAL_GROUPS, Nodes};
+use super::nodes::{INITIAL_LAYOUT, Layout, Nodes};
 use super::report::Report;
 use super::restores::{self, restore_command};
-use super::step::{Id, Operation, Outcome, Step, User, Victim, Write};
+use super::step::{Id, Operation, Outcome, READ_REPLICA, Step, User, Victim, Write};
 use crate::interactions::{empty_decisions, events, group_duplicates};
 
 /// Older backups are pruned.
@@ -29,8 +31,12 @@ pub(super) struct Run {
     pub(super) model: Model,
     pub(super) report: Report,
     step_count: usize,
-    requested_groups: usize,
-    settled_groups: usize,
+    requested: Layout,
+    settled: Layout,
+    /// Whether the read replica was replaced since the cluster last settled.
+    has_new_read_replica: bool,
+    /// The latest erasure.
+    erasure_id: u64,
     /// The disruptions of the current step.
     disruptions: Vec<Disruption>,
 }
@@ -45,8 +51,10 @@ impl Run {
             },
             report: Report::new(),
             step_count: 0,
-            requested_groups: INITIAL_GROUPS,
-            settled_groups: INITIAL_GROUPS,
+            requested: INITIAL_LAYOUT,
+            settled: INITIAL_LAYOUT,
+            has_new_read_replica: false,
+            erasure_id: 0,
             disruptions: Vec::new(),
         }
     }
@@ -57,6 +65,9 @@ impl Run {
         self.step_count += 1;
         self.disruptions.clear();
 
+        if matches!(step.operation, Operation::Erase) && Traces::of(&self.model).is_any_deleted_one_on_disk(nodes)? {
+            self.report.reached_goals.insert(Goal::DeletedDataOnDisk);
+        }
         if let Some(kill) = step.kill {
             tokio::try_join!(nodes.kill(kill), self.apply(step.operation))?;
             self.disruptions.push(match kill.victim {
@@ -67,8 +78,14 @@ impl Run {
         } else {
             self.apply(step.operation).await?;
         }
-        if matches!(step.operation, Operation::Settle) {
-            self.settle(nodes).await?;
+        match step.operation {
+            Operation::Settle => self.settle(nodes).await?,
+            Operation::Erase => self.finish_erasure(nodes).await?,
+            Operation::ReplaceReadReplica => {
+                tokio::task::block_in_place(|| nodes.replace_read_replica())?;
+                self.has_new_read_replica = true;
+            }
+            _ => {}
         }
 
         if self.model.interrupted_restore.is_some() || matches!(step.operation, Operation::ResumeRestore(_)) {
@@ -90,7 +107,8 @@ impl Run {
             return Ok(());
         }
         self.check_reads(Check::select(step, self.step_count)).await?;
-        self.check_events(step.operation).await
+        self.check_events(step.operation).await?;
+        self.check_feed().await
     }
 
     async fn apply(&mut self, operation: Operation) -> Result<()> {
@@ -119,10 +137,18 @@ impl Run {
             Operation::DeleteCollection => self.delete_collection().await,
             Operation::Undelete(position) => self.undelete(position).await,
             Operation::Reshard(groups) => {
-                self.requested_groups = groups;
+                self.requested.groups = groups;
                 Ok(self.api.operator.set_group_count(groups as u32).await?)
             }
-            Operation::Settle => Ok(()),
+            Operation::Replicate(factor) => {
+                self.requested.replication = factor;
+                Ok(self.api.operator.set_replication_factor(factor as u32).await?)
+            }
+            Operation::Erase => {
+                self.erasure_id = self.api.operator.erase_deleted_data().await?;
+                Ok(())
+            }
+            Operation::ReplaceReadReplica | Operation::Settle => Ok(()),
         }
     }
 
@@ -170,8 +196,9 @@ impl Run {
 
     async fn back_up(&mut self) -> Result<()> {
         let mut collection = self.model.live.clone().context(NO_COLLECTION)?;
-        // A backup has the subscription, but not its events.
+        // A backup has the subscriptions, but not their events. The feed reports each restored image.
         collection.cursor.clear();
+        collection.cache = Cache::default();
 
         let arguments = format!("backup -c {COLLECTION} --to backups --keep {KEPT_BACKUPS}");
         let output = self.api.run_command(&arguments).await?;
@@ -231,20 +258,55 @@ impl Run {
     }
 
     async fn settle(&mut self, nodes: &mut Nodes) -> Result<()> {
-        nodes.settle(self.requested_groups).await?;
-        match self.requested_groups.cmp(&self.settled_groups) {
+        nodes.settle(self.requested).await?;
+        match self.requested.groups.cmp(&self.settled.groups) {
             Ordering::Greater => self.disruptions.push(Disruption::AddedGroups),
             Ordering::Less => self.disruptions.push(Disruption::RemovedGroups),
             Ordering::Equal => {}
         }
-        self.settled_groups = self.requested_groups;
+        match self.requested.replication.cmp(&self.settled.replication) {
+            Ordering::Greater => self.disruptions.push(Disruption::AddedReplicas),
+            Ordering::Less => self.disruptions.push(Disruption::RemovedReplicas),
+            Ordering::Equal => {}
+        }
+        self.settled = self.requested;
+        if take(&mut self.has_new_read_replica) {
+            self.disruptions.push(Disruption::NewReadReplica);
+            if nodes.has_received_segments(READ_REPLICA).await? {
+                self.report.reached_goals.insert(Goal::ShippedSegments);
+            }
+        }
 
         // With more embeddings than groups, some index has two. It is then an IVF index, which needs the sample.
         let images = self.model.live.iter().flat_map(|collection| collection.images.values());
         let embedding_count = images.filter(|image| image.values.is_near.is_some()).count();
-        if embedding_count > self.settled_groups {
-            self.report.record("query sample", nodes.wait_for_query_samples().await);
+        if embedding_count > self.settled.groups {
+            let voters_and_read_replica = self.settled.replication + 1;
+            let loaded = nodes.wait_for_query_samples(voters_and_read_replica).await;
+            self.report.record("query sample", loaded);
             self.report.reached_goals.insert(Goal::QuerySampleLoaded);
+        }
+        Ok(())
+    }
+
+    async fn finish_erasure(&mut self, nodes: &mut Nodes) -> Result<()> {
+        self.settle(nodes).await?;
+        erasure::wait_until_done(&self.api.operator, self.erasure_id).await?;
+        self.report
+            .record("erasure", Traces::of(&self.model).check_disks(nodes));
+        let goals = self.disruptions.iter().copied().map(Goal::DisruptedErasure);
+        self.report.reached_goals.extend(goals);
+        self.disruptions.push(Disruption::Erasure);
+        Ok(())
+    }
+
+    async fn check_feed(&mut self) -> Result<()> {
+        let collection = self.model.live.as_mut().context(NO_COLLECTION)?;
+        let kinds = collection.cache.catch_up(&self.api.operator).await?;
+        self.report.reached_goals.extend(kinds.into_iter().map(Goal::FeedEvent));
+        if self.report.record("feed", feed::check(&self.api, collection)) == Some(true) {
+            let goals = self.disruptions.iter().copied().map(Goal::Feed);
+            self.report.reached_goals.extend(goals);
         }
         Ok(())
     }

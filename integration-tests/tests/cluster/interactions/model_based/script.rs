@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::step::{
-    Change, FRAMES, Id, Job, Kill, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, Values, Victim, Write,
+    Change, FRAMES, Id, Job, Kill, MIN_REPLICATION, Operation, PHOTO_FILES, PHOTOS, Step, TITLES, User, VOTERS, Values,
+    Victim, Write,
 };
 
 pub(super) fn steps() -> Vec<Step> {
@@ -58,14 +59,18 @@ fn frames_and_versions() -> Vec<Operation> {
     operations
 }
 
-/// Takes a collection that uses every feature through kills, resharding, a restore and an undelete.
+/// Takes a collection that uses every feature through kills, resharding, new and removed replicas, erasures, a restore
+/// and an undelete.
 fn disruptions() -> Vec<Step> {
     let split_moment = seller_write(FRAMES[2], 1, Change::SetEmbedding { is_near: false });
     let change_title = seller_write(FRAMES[0], 1, Change::SetTitle(TITLES[0]));
     vec![
         Operation::BackUp.into(),
         Operation::Reshard(3).into(),
+        Operation::Replicate(VOTERS).into(),
         with_kill(split_moment, Victim::Node(0)),
+        with_kill(Operation::Erase, Victim::Node(1)),
+        Operation::ReplaceReadReplica.into(),
         Operation::Settle.into(),
         Operation::BackUp.into(),
         with_kill(change_title, Victim::Coordinator),
@@ -74,7 +79,9 @@ fn disruptions() -> Vec<Step> {
         Operation::Reshard(2).into(),
         // The restore has undone this write, so it is not stale.
         with_kill(change_title, Victim::AllNodes),
-        Operation::Settle.into(),
+        Operation::Replicate(MIN_REPLICATION).into(),
+        Operation::ReplaceReadReplica.into(),
+        with_kill(Operation::Erase, Victim::AllNodes),
         Operation::DeleteCollection.into(),
         Operation::Undelete(1).into(),
     ]

@@ -27,7 +27,12 @@ pub(super) const TITLES: [&str; 4] = [
     "red kettle spare kettle lid",
     "blue steel kettle",
 ];
-pub(super) const NODES: usize = 3;
+pub(super) const VOTERS: usize = 4;
+/// The index of the read replica, which follows the voters.
+pub(super) const READ_REPLICA: usize = VOTERS;
+pub(super) const NODES: usize = VOTERS + 1;
+/// With fewer replicas, a group would be unavailable while a node is down.
+pub(super) const MIN_REPLICATION: usize = 3;
 
 /// Returns the namespace of an ID, if it has one. Images of different namespaces are never duplicates.
 pub(super) fn namespace_of(id: Id) -> Option<&'static str> {
@@ -133,13 +138,19 @@ pub(super) enum Operation {
     ResumeRestore(Write),
     /// Sets the number of shard groups. The slots move during the following steps.
     Reshard(usize),
-    /// Waits until all nodes run, no slots move, and all replicas are identical.
+    /// Sets the replication factor. The replicas are added or removed during the following steps.
+    Replicate(usize),
+    /// Stops the read replica, which deletes its data, and starts it again. It copies during the following steps.
+    ReplaceReadReplica,
+    /// Starts an erasure, settles, and searches the disks once the erasure is done.
+    Erase,
+    /// Waits until all nodes run, nothing moves, and all replicas are identical.
     Settle,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Victim {
-    /// A shard node, which stays down until the next kill or [`Operation::Settle`].
+    /// A shard node, which stays down until the next kill, or until the cluster settles.
     Node(usize),
     /// All shard nodes, which are restarted at once.
     AllNodes,
