@@ -160,6 +160,12 @@ fn is_rejection(failure: &NodeRequestError) -> bool {
     failure.retry == RetryAction::Stop && failure.error.reason != Reason::DeadlineExceeded
 }
 
+/// Returns whether the node has found no copy of one of the model's files.
+fn is_missing_file(failure: &NodeRequestError) -> bool {
+    let mut fields = failure.error.fields.iter();
+    fields.any(|(field, _)| field.starts_with("files["))
+}
+
 /// Returns the registered model that equals `candidate`, or `None` if it may be new. Models are compared by vector
 /// space, or by their files if `candidate` has not been loaded yet. Fails on a name conflict.
 fn find_registered_model(models: &[pb::Model], candidate: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
@@ -201,6 +207,7 @@ fn summarize_progress(
     responses: Vec<Result<node::PrepareModelResponse, NodeRequestError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
     let total_nodes = responses.len() as u32;
+    let has_found_files = responses.iter().any(Result::is_ok);
     let mut reachable_count = 0;
     let mut spaces = Vec::new();
     for response in responses {
@@ -212,6 +219,8 @@ fn summarize_progress(
                     spaces.push(space);
                 }
             }
+            // This node does not know the one with the files yet, or has not reached it. It tries again at the next poll.
+            Err(failure) if has_found_files && is_missing_file(&failure) => {}
             Err(failure) if is_rejection(&failure) => return Err(failure.error),
             Err(_) => {}
         }
@@ -249,6 +258,8 @@ mod tests {
         let response = |id: &&str| match *id {
             "down" => Err(ApiError::new(Reason::NodeUnreachable, "").into()),
             "slow" => Err(ApiError::new(Reason::DeadlineExceeded, "").into()),
+            "no file" => Err(ApiError::invalid_field("files[0]", "").into()),
+            "not built in" => Err(ApiError::invalid_field("files", "").into()),
             "full" => Err(ApiError::new(Reason::DiskFull, "").into()),
             id => Ok(node::PrepareModelResponse {
                 vector_space: space(id),
@@ -264,6 +275,11 @@ mod tests {
         assert_eq!(progress_for(&["a", "down"]), Ok((1, 1, false)));
         assert_eq!(progress_for(&["a", "a", "full"]), Err(Reason::DiskFull));
         assert_eq!(progress_for(&["a", "a", "b"]), Err(Reason::UnusableModel));
+        assert_eq!(progress_for(&["no file", "", "no file"]), Ok((0, 1, false)));
+        assert_eq!(progress_for(&["a", "no file", "no file"]), Ok((1, 1, false)));
+        assert_eq!(progress_for(&["a", "no file", "a"]), Ok((2, 2, true)));
+        assert_eq!(progress_for(&["down", "no file"]), Err(Reason::InvalidArgument));
+        assert_eq!(progress_for(&["a", "a", "not built in"]), Err(Reason::InvalidArgument));
     }
 
     #[test]
