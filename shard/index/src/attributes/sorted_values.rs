@@ -142,17 +142,30 @@ impl<T: Ord + Copy> SortedValues<T> {
         self.prefix_bitsets = OnceLock::new();
     }
 
-    /// Adds values in any order. The caller must call [`SortedValues::merge`] before the next query.
+    /// Adds values in any order. The caller must call [`SortedValues::sort`] before any other method.
     pub(super) fn append(&mut self, entries: impl Iterator<Item = (T, u32)>) {
         self.main.extend(entries);
     }
 
-    /// Moves all values into the main list, and sorts it.
-    pub(super) fn merge(&mut self) {
-        self.apply_tombstones();
-        self.main.append(&mut self.buffer);
-        // The stable sort detects two sorted runs, and merges them in linear time.
+    /// Sorts the values that were appended.
+    pub(super) fn sort(&mut self) {
         self.main.sort();
+        self.invalidate_caches();
+    }
+
+    /// Moves the buffer into the main list. This only touches the part of that list above the buffer's smallest value,
+    /// so values that arrive in order, such as insertion times, cost nothing more as the list grows.
+    fn merge(&mut self) {
+        self.apply_tombstones();
+        let mut unmoved_count = self.main.len();
+        self.main.extend_from_slice(&self.buffer);
+        for (smaller_count, entry) in self.buffer.drain(..).enumerate().rev() {
+            let position = self.main[..unmoved_count].partition_point(|other| *other <= entry);
+            self.main
+                .copy_within(position..unmoved_count, position + smaller_count + 1);
+            self.main[position + smaller_count] = entry;
+            unmoved_count = position;
+        }
         self.invalidate_caches();
     }
 
@@ -358,6 +371,22 @@ fn split_off_run<'a, T: Ord>(entries: &mut &'a [(T, u32)], value: T, direction: 
 #[cfg(test)]
 proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(32))]
+    #[test]
+    fn merging_gives_the_same_list_as_sorting(batches: Vec<Vec<u8>>) {
+        let mut sorted = SortedValues::default();
+        let mut expected = Vec::new();
+        for batch in batches {
+            for value in batch {
+                let row = expected.len() as u32;
+                sorted.insert(value, row);
+                expected.push((value, row));
+            }
+            sorted.merge();
+            expected.sort_unstable();
+            assert_eq!(sorted.main, expected);
+        }
+    }
+
     /// Every change of the main list must invalidate the precomputed bitsets.
     #[test]
     fn range_queries_are_correct_after_each_change(steps: Vec<(u8, u8, Vec<u8>)>) {

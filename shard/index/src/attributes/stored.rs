@@ -315,9 +315,9 @@ fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, RestoreError> {
 
 /// Sorts the numbers and timestamps that [`read_column`] has appended.
 fn sort_values(column: &mut Column) {
-    column.integers.merge();
-    column.floats.merge();
-    column.times.merge();
+    column.integers.sort();
+    column.floats.sort();
+    column.times.sort();
 }
 
 /// Adds one chunk to `column`. After the last chunk, the caller must call [`sort_values`].
