@@ -5677,7 +5677,8 @@ pub struct SnapshotTrailer {
     /// Total size of all chunks.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
-    /// BLAKE3-256 of all chunks, each preceded by its length: 4 bytes, little endian.
+    /// XXH3-128 (little endian) of all chunks, each preceded by its length: 4 bytes, little endian. If the header has no
+    /// transfer_id, it is their BLAKE3-256.
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
 }

@@ -4,12 +4,13 @@
 //! the chunks to temporary files, and installs them only after it has verified the checksum in the trailer.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use omma_proto_internal::v1 as proto;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::disk_space::{DiskFull, DiskSpace};
 use crate::state_machine::{DerivedChunks, SnapshotChunks, StateMachineError};
@@ -20,8 +21,6 @@ pub(super) const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const SNAPSHOT_RESUME_TIMEOUT: Duration = SNAPSHOT_STALL_TIMEOUT.saturating_mul(2);
 /// Maximum size of a received chunk.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
-/// Buffer size for writing and reading the spool file.
-const FILE_BUFFER_BYTES: usize = 1 << 20;
 
 /// The contents of a snapshot.
 pub(super) struct SnapshotData {
@@ -42,26 +41,47 @@ pub(super) enum SpoolError {
     Io(#[from] io::Error),
 }
 
-/// The running size and BLAKE3 hash of a snapshot's chunks. The sender and the receiver each compute it.
-#[derive(Default)]
+/// The running size and hash of a snapshot's chunks. The sender and the receiver each compute it.
 pub(super) struct SnapshotChecksum {
     total_bytes: u64,
-    hasher: blake3::Hasher,
+    hasher: Hasher,
+}
+
+enum Hasher {
+    Xxh3(Box<Xxh3Default>),
+    /// Several times slower, but the only one that version 0.1.0 knows. Its transfers have no ID.
+    Blake3(Box<blake3::Hasher>),
 }
 
 impl SnapshotChecksum {
+    /// Starts the checksum of the transfer that `header` describes.
+    pub(super) fn new(header: &proto::SnapshotHeader) -> Self {
+        let hasher = match header.transfer_id {
+            0 => Hasher::Blake3(Box::default()),
+            _ => Hasher::Xxh3(Box::default()),
+        };
+        Self { total_bytes: 0, hasher }
+    }
+
     /// Adds a chunk. Its length is hashed too, so that the checksum covers the boundaries between chunks.
     pub(super) fn update(&mut self, chunk: &[u8]) {
         self.total_bytes += chunk.len() as u64;
-        self.hasher.update(&(chunk.len() as u32).to_le_bytes());
-        self.hasher.update(chunk);
+        for bytes in [&(chunk.len() as u32).to_le_bytes(), chunk] {
+            match &mut self.hasher {
+                Hasher::Xxh3(hasher) => hasher.update(bytes),
+                Hasher::Blake3(hasher) => _ = hasher.update(bytes),
+            }
+        }
     }
 
     /// Returns the trailer for the chunks that have been added so far.
     pub(super) fn trailer(&self) -> proto::SnapshotTrailer {
         proto::SnapshotTrailer {
             bytes: self.total_bytes,
-            digest: Bytes::copy_from_slice(self.hasher.finalize().as_bytes()),
+            digest: match &self.hasher {
+                Hasher::Xxh3(hasher) => Bytes::copy_from_slice(&hasher.digest128().to_le_bytes()),
+                Hasher::Blake3(hasher) => Bytes::copy_from_slice(hasher.finalize().as_bytes()),
+            },
         }
     }
 }
@@ -80,13 +100,13 @@ pub(super) struct SnapshotSpool {
 
 impl SnapshotSpool {
     /// Creates unnamed files in `dir`. The operating system reclaims their space as soon as they are closed.
-    pub(super) fn create(dir: &Path, disk_space: DiskSpace) -> io::Result<Self> {
+    pub(super) fn create(dir: &Path, disk_space: DiskSpace, checksum: SnapshotChecksum) -> io::Result<Self> {
         Ok(Self {
             chunks: ChunkFile::create(dir)?,
             chunk_bytes: 0,
             derived_chunks: ChunkFile::create(dir).ok(),
             chunk_count: 0,
-            checksum: SnapshotChecksum::default(),
+            checksum,
             disk_space,
         })
     }
@@ -156,12 +176,11 @@ impl SnapshotSpool {
 
 /// A temporary file of chunks. Each is stored as its length (4 bytes, little-endian) followed by its bytes. The file is
 /// never fsynced, because the leader sends the snapshot again after a crash.
-struct ChunkFile(BufWriter<File>);
+struct ChunkFile(File);
 
 impl ChunkFile {
     fn create(dir: &Path) -> io::Result<Self> {
-        let file = tempfile::tempfile_in(dir)?;
-        Ok(Self(BufWriter::with_capacity(FILE_BUFFER_BYTES, file)))
+        tempfile::tempfile_in(dir).map(Self)
     }
 
     fn append(&mut self, chunk: &[u8]) -> io::Result<()> {
@@ -174,11 +193,9 @@ impl ChunkFile {
         self.0.write_all(chunk)
     }
 
-    fn read_back(self) -> io::Result<impl Iterator<Item = io::Result<Bytes>>> {
-        let mut file = self.0.into_inner()?;
-        file.rewind()?;
-        let mut reader = BufReader::with_capacity(FILE_BUFFER_BYTES, file);
-        Ok(std::iter::from_fn(move || read_chunk(&mut reader).transpose()))
+    fn read_back(mut self) -> io::Result<impl Iterator<Item = io::Result<Bytes>>> {
+        self.0.rewind()?;
+        Ok(std::iter::from_fn(move || read_chunk(&mut self.0).transpose()))
     }
 }
 
@@ -203,13 +220,20 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
 
+    fn checksum(transfer_id: u64) -> SnapshotChecksum {
+        SnapshotChecksum::new(&proto::SnapshotHeader {
+            transfer_id,
+            ..Default::default()
+        })
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(32))]
         #[test]
-        fn chunks_round_trip(chunks in vec(vec(any::<u8>(), 0..3000), 0..12)) {
+        fn chunks_round_trip(chunks in vec(vec(any::<u8>(), 0..3000), 0..12), transfer_id in 0..2u64) {
             let dir = tempfile::tempdir().unwrap();
-            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked()).unwrap();
-            let mut sender_checksum = SnapshotChecksum::default();
+            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked(), checksum(transfer_id)).unwrap();
+            let mut sender_checksum = checksum(transfer_id);
             for chunk in &chunks {
                 spool.append(chunk).unwrap();
                 sender_checksum.update(chunk);
@@ -228,8 +252,8 @@ mod tests {
         let disk_space = DiskSpace::with_free(100, 55);
         for (second_chunk, expected) in [("small", vec!["index", "small"]), ("too large", vec![])] {
             let dir = tempfile::tempdir().unwrap();
-            let mut spool = SnapshotSpool::create(dir.path(), disk_space.clone()).unwrap();
-            let mut sender_checksum = SnapshotChecksum::default();
+            let mut spool = SnapshotSpool::create(dir.path(), disk_space.clone(), checksum(1)).unwrap();
+            let mut sender_checksum = checksum(1);
             for chunk in ["index", second_chunk] {
                 spool.append_derived(chunk.as_bytes());
                 sender_checksum.update(chunk.as_bytes());
@@ -245,9 +269,22 @@ mod tests {
     }
 
     #[test]
+    fn a_transfer_without_an_id_has_the_checksum_of_the_first_release() {
+        let mut checksum = checksum(0);
+        checksum.update(b"ab");
+        assert_eq!(checksum.trailer().digest, blake3::hash(b"\x02\0\0\0ab").as_bytes()[..]);
+    }
+
+    #[test]
     fn missing_or_changed_chunk_is_detected() {
+        for transfer_id in [0, 1] {
+            check_damage_is_detected(transfer_id);
+        }
+    }
+
+    fn check_damage_is_detected(transfer_id: u64) {
         let dir = tempfile::tempdir().unwrap();
-        let mut sender_checksum = SnapshotChecksum::default();
+        let mut sender_checksum = checksum(transfer_id);
         sender_checksum.update(b"ab");
         sender_checksum.update(b"c");
 
@@ -255,7 +292,7 @@ mod tests {
         let moved_boundary: &[&str] = &["a", "bc"];
         let changed_byte: &[&str] = &["ab", "x"];
         for received in [missing_chunk, moved_boundary, changed_byte] {
-            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked()).unwrap();
+            let mut spool = SnapshotSpool::create(dir.path(), DiskSpace::unchecked(), checksum(transfer_id)).unwrap();
             for chunk in received {
                 spool.append(chunk.as_bytes()).unwrap();
             }

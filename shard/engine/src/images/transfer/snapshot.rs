@@ -17,7 +17,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use omma_cluster::schema::values;
 use omma_cluster::uid::{CollectionUid, HasUid};
 use omma_common::ids::FieldId;
@@ -106,7 +106,8 @@ fn encode_chunks(mut items: impl Iterator<Item = Result<Item, StateError>> + Sen
     let mut record_count = 0;
     let mut has_ended = false;
     Box::new(std::iter::from_fn(move || {
-        let mut chunk = BytesMut::new();
+        // The last item usually ends a little after the size is reached.
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 8);
         while chunk.len() < CHUNK_BYTES && !has_ended {
             let item = match items.next() {
                 Some(Ok(item)) => item,
@@ -122,7 +123,7 @@ fn encode_chunks(mut items: impl Iterator<Item = Result<Item, StateError>> + Sen
             // Encoding cannot fail, because the buffer grows as needed.
             let _ = SnapshotItem { item: Some(item) }.encode_length_delimited(&mut chunk);
         }
-        (!chunk.is_empty()).then(|| Ok(chunk.freeze()))
+        (!chunk.is_empty()).then(|| Ok(chunk.into()))
     }))
 }
 

@@ -17,7 +17,7 @@ use crate::group::error::GroupError;
 use crate::group::host::RaftHost;
 use crate::group::replica::Replica;
 use crate::group::snapshot::{
-    SNAPSHOT_RESUME_TIMEOUT, SNAPSHOT_STALL_TIMEOUT, SnapshotData, SnapshotSpool, SpoolError,
+    SNAPSHOT_RESUME_TIMEOUT, SNAPSHOT_STALL_TIMEOUT, SnapshotChecksum, SnapshotData, SnapshotSpool, SpoolError,
 };
 use crate::group::types::Snapshot;
 use crate::group::wire::{self, MalformedMessage};
@@ -177,7 +177,8 @@ impl RaftHost {
             drop(last_transfer);
             // Receiving a snapshot requires the same reserve of free disk space as storing new images.
             self.disk_space.check_room_for_images().map_err(GroupError::from)?;
-            return Ok(SnapshotSpool::create(&self.data_dir, self.disk_space.clone()).map_err(SpoolError::Io)?);
+            let spool = SnapshotSpool::create(&self.data_dir, self.disk_space.clone(), SnapshotChecksum::new(header));
+            return Ok(spool.map_err(SpoolError::Io)?);
         }
 
         let transfer = last_transfer.filter(|transfer| transfer.id == header.transfer_id);

@@ -48,13 +48,14 @@ impl PeerClient {
         let mut data = snapshot.snapshot;
         let is_resumable = self.offer(&header).await.map_err(rpc_error)?.is_some();
         if !is_resumable {
+            header.transfer_id = 0;
             data.derived_chunks = Box::new(std::iter::empty());
         }
 
         // While this guard exists, purging keeps the entries that the follower will need after the snapshot. A follower
         // that is down, or rejects the offer, holds back nothing.
         let _transfer_guard = self.network.snapshot_transfers.begin();
-        let mut messages = OutgoingMessages::start(data);
+        let mut messages = OutgoingMessages::start(data, SnapshotChecksum::new(&header));
         let mut fruitless_attempts = 0;
         let response = loop {
             let error = match self.attempt(&header, &mut messages, rpc_timeout).await {
@@ -192,9 +193,9 @@ struct OutgoingMessages {
 
 impl OutgoingMessages {
     /// Starts to read `data` on another thread, which ends when the result is dropped.
-    fn start(data: SnapshotData) -> Self {
+    fn start(data: SnapshotData, checksum: SnapshotChecksum) -> Self {
         let (sender, unread) = mpsc::channel(READ_AHEAD_CHUNKS);
-        tokio::task::spawn_blocking(move || read_messages(data, &sender));
+        tokio::task::spawn_blocking(move || read_messages(data, checksum, &sender));
         Self {
             unread,
             recent: VecDeque::new(),
@@ -248,12 +249,15 @@ impl OutgoingMessages {
 }
 
 /// Sends the chunks of `data` and then their trailer to `sender`, unless it is closed. Blocks the calling thread.
-fn read_messages(data: SnapshotData, sender: &mpsc::Sender<Result<Message, StateMachineError>>) {
+fn read_messages(
+    data: SnapshotData,
+    mut checksum: SnapshotChecksum,
+    sender: &mpsc::Sender<Result<Message, StateMachineError>>,
+) {
     // The derived data comes first, because it keeps memory in use until it has been read.
     let derived_chunks = data.derived_chunks.map(|chunk| Ok(Message::DerivedChunk(chunk)));
     let chunks = data.chunks.map(|chunk| chunk.map(Message::Chunk));
 
-    let mut checksum = SnapshotChecksum::default();
     for message in derived_chunks.chain(chunks) {
         if let Ok(Message::Chunk(chunk) | Message::DerivedChunk(chunk)) = &message {
             checksum.update(chunk);
@@ -275,10 +279,11 @@ mod tests {
     #[tokio::test]
     async fn only_recent_messages_are_kept_for_resending() {
         let chunk = |number: u8| Bytes::from(vec![number; RESEND_BUFFER_BYTES / 4]);
-        let mut messages = OutgoingMessages::start(SnapshotData {
+        let data = SnapshotData {
             derived_chunks: Box::new((0..1).map(chunk)),
             chunks: Box::new((1..10).map(chunk).map(Ok)),
-        });
+        };
+        let mut messages = OutgoingMessages::start(data, SnapshotChecksum::new(&proto::SnapshotHeader::default()));
         assert!(messages.next().await.unwrap() == Some(Message::DerivedChunk(chunk(0))));
         for number in 1..8 {
             assert!(messages.next().await.unwrap() == Some(Message::Chunk(chunk(number))));
