@@ -12,6 +12,7 @@ use omma_common::error::Reason;
 use omma_integration_tests::client::channel;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
+use omma_integration_tests::network::{Link, Party};
 use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::replicas::node_status;
 use omma_integration_tests::{admin, models};
@@ -96,6 +97,33 @@ fn corrupt_file(file: &Path) -> Result<()> {
     let mut content = std::fs::read(file)?;
     *content.last_mut().context("an empty file")? ^= 1;
     Ok(std::fs::write(file, content)?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_cannot_reach_the_upload_gets_the_model_later() -> Result<()> {
+    let options = ClusterOptions {
+        proxied: true,
+        ..ClusterOptions::named("models-cut-off")
+    };
+    let cluster = Cluster::start(options).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let folder = models::files(&models::tiny("clip"))?;
+    omma.upload_model(&folder, |_| {}).await?;
+
+    let has_no_files = |node: &usize| list_model_folder(&cluster, *node, "files").is_ok_and(|files| files.is_empty());
+    let cut_off = (0..cluster.nodes())
+        .find(has_no_files)
+        .context("all nodes have files")?;
+    for peer in 0..cluster.nodes() {
+        let network = cluster.network()?;
+        network.set(Party::Shard(cut_off), Party::Shard(peer), Link::Cut);
+        network.set(Party::Shard(peer), Party::Shard(cut_off), Link::Cut);
+    }
+    let model = omma.load_model("clip", folder.files(), |_| {}).await?;
+    ensure!(has_no_files(&cut_off));
+
+    cluster.network()?.heal();
+    wait_for(&cluster, cut_off, &model, |status| status.loaded).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
