@@ -249,9 +249,25 @@ impl<'a, T: Lookup> DocumentReader<'a, T> {
 
 impl DocumentReader<'_, TableView> {
     /// Iterates over the documents starting at `first_doc`, in ascending order, with their values for `fields`.
+    pub(in crate::images) fn scan(&self, first_doc: DocId, fields: &[FieldId]) -> DocumentIter {
+        let new_document = |doc, record| Document {
+            doc,
+            record,
+            ..Document::default()
+        };
+        self.scan_into(first_doc, fields, new_document, Document::add)
+    }
+
+    /// Like [`Self::scan`], but builds any type of document from its record and its values.
     ///
     /// This is a merge join of one range scan per field, so it needs no point lookups.
-    pub(in crate::images) fn scan(&self, first_doc: DocId, fields: &[FieldId]) -> DocumentIter {
+    pub(in crate::images) fn scan_into<D: 'static>(
+        &self,
+        first_doc: DocId,
+        fields: &[FieldId],
+        new_document: impl Fn(DocId, StoredRecord) -> D + Send + 'static,
+        add_value: fn(&mut D, FieldId, StoredValue),
+    ) -> DocumentIter<D> {
         let table = self.table;
         let uid = self.collection.uid();
         let mut columns: Vec<_> = fields
@@ -264,19 +280,13 @@ impl DocumentReader<'_, TableView> {
         Box::new(records.map(move |entry| {
             let (key, record) = entry?;
             let doc = keys::trailing_u64(&key)?;
-            let record = read_message("record", &record)?;
-            let mut document = Document {
-                doc,
-                record,
-                ..Document::default()
-            };
-
+            let mut document = new_document(doc, read_message("record", &record)?);
             for (field, column) in &mut columns {
                 // Take the column's next entry if it belongs to this document, or if it is an error to report.
                 let next = column.next_if(|next| next.as_ref().map_or(true, |(value_doc, _)| *value_doc == doc));
                 if let Some(next) = next {
                     let (_, value) = next?;
-                    document.add(*field, value);
+                    add_value(&mut document, *field, value);
                 }
             }
             Ok(document)
@@ -303,7 +313,7 @@ impl DocumentReader<'_, TableView> {
 }
 
 /// The iterator returned by [`DocumentReader::scan`] and [`DocumentReader::scan_reverse`].
-pub(in crate::images) type DocumentIter = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
+pub(in crate::images) type DocumentIter<D = Document> = Box<dyn Iterator<Item = Result<D, StateError>> + Send>;
 
 /// Iterates over the values of one field with their document IDs, from document `first_doc` on.
 pub(in crate::images) fn scan_field_values(

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read, Write};
-use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
 use bytes::{Buf, Bytes};
@@ -20,7 +19,6 @@ use prost::Message;
 
 use crate::error::StateError;
 use crate::images::IndexingConfig;
-use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::{VectorIndex, read_vectors};
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::documents::decode_embeddings;
@@ -189,19 +187,13 @@ impl ReceivedSegments {
         })
     }
 
-    /// Creates the vector indexes, like a checkpoint without attributes. `table` holds the snapshot's records.
-    pub(super) fn into_indexes(self, table: &TableView, config: &IndexingConfig) -> Vec<Indexes> {
-        let mut collections = BTreeMap::new();
-        for (id @ (uid, field), index) in self.0 {
-            match index.into_vector_index(id, table, config) {
-                Ok(vector_index) => {
-                    let indexes = collections.entry(uid).or_insert_with(|| Indexes::new(uid));
-                    indexes.vectors.get_mut().insert(field, Arc::new(vector_index));
-                }
-                Err(error) => log_unusable(id, &error),
-            }
-        }
-        collections.into_values().collect()
+    /// Creates the vector indexes that are usable. `table` holds the snapshot's records.
+    pub(super) fn into_indexes(self, table: &TableView, config: &IndexingConfig) -> Vec<(IndexId, VectorIndex)> {
+        let create = |(id, index): (IndexId, ReceivedIndex)| {
+            let result = index.into_vector_index(id, table, config);
+            Some((id, result.inspect_err(|error| log_unusable(id, error)).ok()?))
+        };
+        self.0.into_iter().filter_map(create).collect()
     }
 }
 

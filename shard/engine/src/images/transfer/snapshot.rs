@@ -14,7 +14,8 @@
 //!
 //! The *table* is the keyspace of the node's key-value store in which a replica keeps its image records.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -34,7 +35,7 @@ use prost::Message;
 
 use super::segments::ReceivedSegments;
 use crate::error::StateError;
-use crate::images::indexes::collection::Indexes;
+use crate::images::indexes::collection::{Indexes, insertion_position};
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::documents::DocumentReader;
 use crate::images::store::events::{MAX_EVENT_POSITION, events_between, write_event};
@@ -136,16 +137,15 @@ fn records(
     let images = DocumentReader { table, collection };
     let fields: Vec<_> = images.all_fields().collect();
     let start_doc_id = 0;
-    images.scan(start_doc_id, &fields).map(move |document| {
-        let document = document?;
-        let values = document.stored_values().collect();
-        Ok(Item::Record(SnapshotRecord {
-            collection_uid: collection_uid.0,
-            doc: document.doc,
-            record: Some(document.record),
-            values,
-        }))
-    })
+    let new_item = move |doc, record| SnapshotRecord {
+        collection_uid: collection_uid.0,
+        doc,
+        record: Some(record),
+        values: BTreeMap::new(),
+    };
+    let add_value = |item: &mut SnapshotRecord, field, value| drop(item.values.insert(field, value));
+    let items = images.scan_into(start_doc_id, &fields, new_item, add_value);
+    items.map(|item| item.map(Item::Record))
 }
 
 /// The subscription events of a collection, including the header entry of each event log, as snapshot items.
@@ -198,7 +198,7 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
 }
 
 /// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`. Returns the
-/// vector indexes that `derived_chunks` provide.
+/// attribute indexes, with the vector indexes that `derived_chunks` provide.
 pub(in crate::images) fn install(
     table: &Table,
     raft_state: &Bytes,
@@ -235,6 +235,7 @@ pub(in crate::images) fn install(
         mut batch,
         collections,
         segments,
+        mut indexes,
         has_ended,
         ..
     } = receiver;
@@ -252,7 +253,11 @@ pub(in crate::images) fn install(
     loader.add(batch)?;
     loader.finish()?;
 
-    Ok(segments.into_indexes(table, config))
+    for ((uid, field), vector_index) in segments.into_indexes(table, config) {
+        let indexes = indexes.entry(uid).or_insert_with(|| Indexes::new(uid));
+        indexes.vectors.get_mut().insert(field, Arc::new(vector_index));
+    }
+    Ok(indexes.into_values().collect())
 }
 
 /// Returns the key prefixes of the largest columns. A *column* holds the records of a collection, or the values of one
@@ -273,7 +278,7 @@ fn largest_columns(collections: &[StoredCollection]) -> BTreeSet<Vec<u8>> {
     largest.map(|(_, prefix)| prefix).collect()
 }
 
-/// Converts snapshot items to table entries.
+/// Converts snapshot items to table entries, and indexes their attributes.
 ///
 /// Counts and digests are recomputed from the received data rather than copied, so they describe what is really stored.
 #[derive(Default)]
@@ -281,8 +286,9 @@ struct SnapshotReceiver {
     batch: Batch,
     collections: HashMap<CollectionUid, StoredCollection>,
     segments: ReceivedSegments,
+    indexes: BTreeMap<CollectionUid, Indexes>,
     /// The latest document of each collection.
-    last_docs: HashMap<CollectionUid, DocId>,
+    last_docs: BTreeMap<CollectionUid, DocId>,
     /// Number of records received so far.
     record_count: u64,
     /// Whether the end item has arrived with the correct record count.
@@ -382,7 +388,8 @@ impl SnapshotReceiver {
             .get_mut(&CollectionUid(collection_uid))
             .ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
-        if self.last_docs.insert(collection.uid(), doc) >= Some(doc) {
+        let uid = collection.uid();
+        if self.last_docs.insert(uid, doc) >= Some(doc) {
             return Err(damaged("its records are not in order"));
         }
 
@@ -401,8 +408,14 @@ impl SnapshotReceiver {
         write_record(&mut self.batch, collection, doc, &record);
         for (field, value) in &values {
             write_value(&mut self.batch, collection, *field, doc, value);
-            self.segments.compare((collection.uid(), *field), doc, value);
+            self.segments.compare((uid, *field), doc, value);
         }
+
+        let values = values.into_iter().map(|(field, value)| (field, value.bytes)).collect();
+        let attributes = values::filterable_attributes(schema_of(collection), &values);
+        let indexes = self.indexes.entry(uid).or_insert_with(|| Indexes::new(uid));
+        let index = indexes.attributes.get_mut();
+        index.insert_image(doc, &record.id, insertion_position(&record), &attributes);
         self.record_count += 1;
         Ok(())
     }
