@@ -101,7 +101,11 @@ pub(super) fn upsert(items: &[(String, Vec<f32>)]) -> Command {
 
 /// Applies one command to the collection [`UID`] at log `index`, and returns its outcome.
 pub(crate) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {
-    let command = Some(encode("", UID, command));
+    apply_to(state, UID, index, command)
+}
+
+fn apply_to(state: &ImageState, uid: CollectionUid, index: u64, command: Command) -> ImageOutcome {
+    let command = Some(encode("", uid, command));
     let raft = Bytes::from(index.to_le_bytes().to_vec());
     decode_outcome(
         &state

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use omma_cluster::uid::CollectionUid;
 use omma_proto_internal::v1::image_command::Command;
 use omma_proto_internal::v1::{DeleteRecords, SnapshotItem};
 use omma_raft::state_machine::{StateMachine, StateMachineError};
@@ -14,7 +15,8 @@ use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::{History, UID, apply, open, seed, unit, upsert};
+use super::support::delete;
+use super::{History, UID, apply, apply_to, open, seed, unit, upsert};
 
 #[test]
 fn a_snapshot_read_while_more_is_applied_leads_to_the_same_state() {
@@ -190,7 +192,11 @@ fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
     let follower = open(&to);
     let mut history = History::new(seed());
     history.run(&leader, 100);
-    apply(&follower, 1, upsert(&[("old".to_owned(), unit(&mut history.rng))]));
+    let old_image = upsert(&[("old".to_owned(), unit(&mut history.rng))]);
+    apply(&follower, 1, old_image.clone());
+    let emptied_uid = CollectionUid(UID.0 + 1);
+    apply_to(&leader, emptied_uid, 101, old_image);
+    apply_to(&leader, emptied_uid, 102, delete(vec!["old".to_owned()]));
 
     // Performs all reads that a node needs for its peers, the cluster status and the metrics.
     let read_status = |what: &str| {
@@ -216,9 +222,9 @@ fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
         (1, 1)
     );
 
-    // Next, the follower opens the new generation, which looks for a checkpoint and reads every embedding. A named pipe
-    // in place of the checkpoint's manifest blocks it at that point.
-    let checkpoint = to.path().join(format!("checkpoints/1.1/{UID:016x}.1"));
+    // Next, the follower opens the new generation, and looks for a checkpoint of the collection without images. A named
+    // pipe in place of the checkpoint's manifest blocks it at that point.
+    let checkpoint = to.path().join(format!("checkpoints/1.1/{emptied_uid:016x}.1"));
     std::fs::create_dir_all(&checkpoint).unwrap();
     let pipe = checkpoint.join("manifest");
     assert!(
