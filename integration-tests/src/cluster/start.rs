@@ -20,20 +20,23 @@ use crate::watchdog::Watchdog;
 /// The maximum time for a new cluster to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of CPU cores.
-fn core_count() -> u32 {
-    std::thread::available_parallelism().map_or(2, |count| count.get() as u32)
+/// Returns how many tests may run a cluster at once: `OMMA_TEST_CLUSTERS`, or one for each CPU core.
+fn max_clusters() -> u32 {
+    let configured = std::env::var("OMMA_TEST_CLUSTERS")
+        .ok()
+        .and_then(|count| count.parse().ok());
+    configured.unwrap_or_else(|| omma_common::cpu::core_count() as u32)
 }
 
-/// Waits until `count` CPU cores are not reserved by other tests; overcommitting them would cause timeouts. A test
-/// reserves cores only once, for all of its clusters, and keeps them until it ends.
-async fn reserve_cores(count: u32) -> Result<()> {
-    static CORES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(core_count() as usize));
+/// Waits until `count` more clusters may run; more than that would cause timeouts. A test reserves its turn only once,
+/// for all of its clusters, and keeps it until it ends.
+async fn reserve_clusters(count: u32) -> Result<()> {
+    static CLUSTERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_clusters() as usize));
     // Each test has its own thread.
     thread_local!(static RESERVED: RefCell<Option<SemaphorePermit<'static>>> = const { RefCell::new(None) });
 
     if RESERVED.with_borrow(Option::is_none) {
-        RESERVED.set(Some(CORES.acquire_many(count.min(core_count())).await?));
+        RESERVED.set(Some(CLUSTERS.acquire_many(count.min(max_clusters())).await?));
     }
     Ok(())
 }
@@ -41,15 +44,15 @@ async fn reserve_cores(count: u32) -> Result<()> {
 impl Cluster {
     /// Starts a cluster and waits until it is ready.
     pub async fn start(options: ClusterOptions) -> Result<Self> {
-        reserve_cores(1).await?;
+        reserve_clusters(1).await?;
         let cluster = Self::spawn(options, &onnxruntime().await?)?;
         cluster.wait_ready(READY_TIMEOUT).await?;
         Ok(cluster)
     }
 
-    /// Starts a cluster that will grow or be loaded so much that it needs two CPU cores instead of one.
+    /// Starts a cluster that will grow or be loaded so much that it counts as two.
     pub async fn start_large(options: ClusterOptions) -> Result<Self> {
-        reserve_cores(2).await?;
+        reserve_clusters(2).await?;
         Self::start(options).await
     }
 
@@ -60,7 +63,7 @@ impl Cluster {
         // Keeps the cluster alive until the test ends. Each test runs on its own thread.
         thread_local!(static KEEP_ALIVE: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
 
-        reserve_cores(1).await?;
+        reserve_clusters(1).await?;
         let (running, start_count) = &mut *SHARED.lock().await;
         let cluster = match running.upgrade() {
             Some(cluster) => cluster,

@@ -28,7 +28,8 @@ fn options(target_recall: Option<f64>) -> CollectionOptions {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> {
     let flags = ["--ivf-threshold", "400", "--exact-search-below", "1"];
-    let cluster = Cluster::start(
+    // Calibrations have a low priority, so they take minutes beside other busy clusters.
+    let cluster = Cluster::start_large(
         ClusterOptions {
             groups: 3,
             ..ClusterOptions::single("recall")
