@@ -98,6 +98,21 @@ fn saturate(frequency: f32, attribute_weight: f32) -> f32 {
     (weighted * (K1 + 1.0) / (weighted + K1) + lower_bound) / (1.0 + DELTA)
 }
 
+/// Converts a `fraction` of a full match to a score from 0 to 1.
+///
+/// The curve is a sigmoid, so that weak matches add almost nothing to a hybrid score: a quarter of a full match scores
+/// 0.015, and half of one scores 0.2.
+#[inline]
+fn to_score(fraction: f32) -> f32 {
+    let squared = fraction * fraction;
+    1.0 / (1.0 + (1.0 / FULL_MATCH_SCORE - 1.0) / (squared * squared))
+}
+
+fn max_weight(query: &KeywordQuery) -> f32 {
+    let weights = query.attributes.iter().map(|attribute| attribute.weight);
+    weights.fold(0.0, f32::max)
+}
+
 /// Converts the matches of one query to scores.
 #[derive(Debug, Clone, Copy)]
 pub struct Bm25 {
@@ -111,13 +126,8 @@ impl Bm25 {
     pub fn new(query: &KeywordQuery) -> Self {
         let expected_terms = query.terms.iter().filter(|term| !term.is_optional);
         let total_idf: f32 = expected_terms.map(|term| term.weight * term.idf).sum();
-        let max_weight = query
-            .attributes
-            .iter()
-            .map(|attribute| attribute.weight)
-            .fold(0.0, f32::max);
         Self {
-            full_match: total_idf * saturate(1.0, max_weight),
+            full_match: total_idf * saturate(1.0, max_weight(query)),
             min_score: query.min_score,
         }
     }
@@ -132,15 +142,15 @@ impl Bm25 {
         ((fraction * FULL_MATCH_IMPACT) as u32).max(1)
     }
 
+    /// Returns the score of a text of average length that has every term once, if it is in `attribute`.
+    pub fn full_match_in(query: &KeywordQuery, attribute: &KeywordAttribute) -> f32 {
+        to_score(saturate(1.0, attribute.weight) / saturate(1.0, max_weight(query)))
+    }
+
     /// Converts the sum of each term's best impact to a score from 0 to 1. Returns `None` if the image does not match.
-    ///
-    /// The curve is a sigmoid, so that weak matches add almost nothing to a hybrid score: a quarter of a full match
-    /// scores 0.015, and half of one scores 0.2.
     #[inline]
     pub fn score(&self, total_impact: u32) -> Option<f32> {
-        let fraction = total_impact as f32 / FULL_MATCH_IMPACT;
-        let squared = fraction * fraction;
-        let score = 1.0 / (1.0 + (1.0 / FULL_MATCH_SCORE - 1.0) / (squared * squared));
+        let score = to_score(total_impact as f32 / FULL_MATCH_IMPACT);
         (total_impact > 0 && score >= self.min_score).then_some(score)
     }
 }

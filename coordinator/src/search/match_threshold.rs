@@ -26,7 +26,7 @@ use omma_proto_internal::v1::retriever::Kind;
 use omma_proto_internal::v1::{
     GroupHit, GroupQuery, KeywordQuery, KeywordStatistics, Retriever, ScoreScale, SearchGroupRequest,
 };
-use omma_text::{FOLDER, FULL_MATCH_SCORE};
+use omma_text::{Bm25, FOLDER, FULL_MATCH_SCORE};
 
 use super::Plan;
 use super::options::planning_context;
@@ -43,7 +43,8 @@ const STRICT_MATCH_FRACTION: f32 = 0.92;
 /// match, and the threshold must not grow with the collection.
 const MAX_VISUAL_SCORE: f32 = 1.65;
 /// Replaces [`MAX_VISUAL_SCORE`] if all texts are short. A word in a title names the image, whereas a description also
-/// mentions what goes with it, so that only there the model has to confirm the word.
+/// mentions what goes with it, so that only there the model has to confirm the word. A description with a lower weight
+/// needs that confirmation anyway, so the limit falls toward this one by as much as its words add less.
 const MAX_VISUAL_SCORE_BESIDE_NAMES: f32 = 0.85;
 /// Texts with more tokens on average are descriptions.
 const MAX_NAME_TOKENS: f32 = 20.0;
@@ -66,8 +67,9 @@ struct Words {
     /// The number of images that have the most frequent word.
     max_frequency: u64,
     has_absent_word: bool,
-    /// Whether the words may be in a description.
-    has_long_texts: bool,
+    /// How much less a full match adds in a description than in the best attribute, on the scale of [`Parts`]. Infinite
+    /// if there is no description.
+    description_handicap: f32,
 }
 
 /// The outcome for one query.
@@ -120,7 +122,9 @@ pub(super) async fn adapt(
 
     let started = Instant::now();
     let mut retrievers = plan.query.retrievers.clone();
-    let words = excuse_absent_words(&mut retrievers, &evidence.complete_attributes);
+    let span = scale.match_threshold - scale.unrelated_score;
+    let bonus_weight = bonus.map_or(0.0, |bonus| bonus.weight);
+    let words = excuse_absent_words(&mut retrievers, &evidence.complete_attributes, bonus_weight / span);
     let sample_query = GroupQuery {
         retrievers: retrievers.clone(),
         fusion: plan.query.fusion.clone(),
@@ -130,8 +134,7 @@ pub(super) async fn adapt(
         ..GroupQuery::default()
     };
     let hits = fetch_sample(reader, sample_query, allow_partial).await?;
-    let span = scale.match_threshold - scale.unrelated_score;
-    let max_bonus = bonus.map_or(0.0, |bonus| bonus.weight * FULL_MATCH_SCORE);
+    let max_bonus = bonus_weight * FULL_MATCH_SCORE;
     let to_parts = |hit: &GroupHit| {
         let mut attributes = hit.matches.iter().map(|text_match| &text_match.attribute);
         let is_described = attributes.any(|name| evidence.complete_attributes.contains(name));
@@ -164,22 +167,25 @@ pub(super) async fn adapt(
     Ok(())
 }
 
-/// Lets an image be a full keyword match without the words that no image has.
-fn excuse_absent_words(retrievers: &mut [Retriever], complete_attributes: &[String]) -> Words {
+/// Lets an image be a full keyword match without the words that no image has. `bonus_scale` converts a keyword
+/// score to the scale of [`Parts`].
+fn excuse_absent_words(retrievers: &mut [Retriever], complete_attributes: &[String], bonus_scale: f32) -> Words {
     let mut words = Words {
         max_frequency: 0,
         has_absent_word: false,
-        has_long_texts: false,
+        description_handicap: f32::INFINITY,
     };
     for retriever in retrievers {
         let Some(Kind::Keywords(query)) = &mut retriever.kind else {
             continue;
         };
-        let mut attributes = query
+        words.description_handicap = query
             .attributes
             .iter()
-            .filter(|attribute| complete_attributes.contains(&attribute.name));
-        words.has_long_texts = attributes.any(|attribute| attribute.average_length > MAX_NAME_TOKENS);
+            .filter(|attribute| complete_attributes.contains(&attribute.name))
+            .filter(|attribute| attribute.average_length > MAX_NAME_TOKENS)
+            .map(|description| bonus_scale * (FULL_MATCH_SCORE - Bm25::full_match_in(query, description)))
+            .fold(f32::INFINITY, f32::min);
         let expected_terms = query.terms.iter().filter(|term| !term.is_optional);
         words.max_frequency = expected_terms.map(|term| term.document_frequency).max().unwrap_or(0);
         for term in &mut query.terms {
@@ -245,8 +251,8 @@ fn judge(sample: &mut [Parts], words: Words, names_colored_object: bool) -> Verd
         (false, false) => 0.0,
         _ => MATCH_FRACTION,
     };
-    let max_visual = if needs_words && !words.has_absent_word && !words.has_long_texts {
-        MAX_VISUAL_SCORE_BESIDE_NAMES
+    let max_visual = if needs_words && !words.has_absent_word {
+        MAX_VISUAL_SCORE_BESIDE_NAMES.max(MAX_VISUAL_SCORE - words.description_handicap)
     } else {
         MAX_VISUAL_SCORE
     };
@@ -285,7 +291,7 @@ mod tests {
         let words = Words {
             max_frequency: sample.iter().filter(|parts| parts.text > 0.0).count() as u64,
             has_absent_word,
-            has_long_texts: true,
+            description_handicap: 0.0,
         };
         judge(&mut sample, words, names_colored_object)
     }
@@ -304,20 +310,38 @@ mod tests {
 
     #[test]
     fn a_word_in_a_title_needs_less_confirmation_than_one_in_a_description() {
-        let needed_visual_score = |has_long_texts| {
-            let words = Words {
-                max_frequency: 16,
-                has_absent_word: false,
-                has_long_texts,
+        // Returns the visual scores that a full match needs in the title, and in a text of the given weight and length.
+        let needed_visual_scores = |weight: f32, average_length| {
+            let attributes = ["title^3".to_owned(), format!("text^{weight}")];
+            let analyzer = QueryAnalyzer::new(&[], &[], omma_text::searched_attributes(&attributes, &[]));
+            let mut query = analyzer.keywords("jacket").unwrap();
+            query.terms[0].document_frequency = 16;
+            let position = query.attributes.iter().position(|text| text.name == "text").unwrap();
+            query.attributes[position].average_length = average_length;
+            let bonus_scale = ALL_WORDS / FULL_MATCH_SCORE;
+            let bonus_in_text = bonus_scale * Bm25::full_match_in(&query, &query.attributes[position]);
+
+            let retriever = Retriever {
+                kind: Some(Kind::Keywords(query)),
+                ..Retriever::default()
             };
+            let words = excuse_absent_words(&mut [retriever], &["title".into(), "text".into()], bonus_scale);
             let mut sample = [1.9, 1.0, 0.9].map(|visual| Parts {
                 visual,
                 text: ALL_WORDS,
             });
-            judge(&mut sample, words, false).threshold - ALL_WORDS
+            let threshold = judge(&mut sample, words, false).threshold;
+            (threshold - ALL_WORDS, threshold - bonus_in_text)
         };
-        assert!((0.2..0.5).contains(&needed_visual_score(false)));
-        assert!(needed_visual_score(true) > 1.0);
+
+        let (beside_names, _) = needed_visual_scores(3.0, 5.0);
+        assert!((0.2..0.5).contains(&beside_names));
+        for weight in [0.1, 0.5, 1.0, 2.0, 3.0, 10.0] {
+            let (in_title, in_description) = needed_visual_scores(weight, 60.0);
+            assert!(in_description > 1.0, "{weight}: {in_description}");
+            assert!(weight > 1.0 || in_title < 0.9, "{weight}: {in_title}");
+            assert!(weight > 0.5 || in_title == beside_names, "{weight}: {in_title}");
+        }
     }
 
     #[test]
