@@ -91,6 +91,9 @@ impl Check {
         let mut file = finder
             .find_duplicates_of_file(self.content.clone(), builder.flow)
             .await?;
+        if !file.found.duplicates.iter().any(shows_same_picture) {
+            Box::pin(finder.add_pasted_copies(&mut file, builder.flow)).await?;
+        }
         if file.has_unseen_parts || (self.stands_for_animation && !file.is_animation) {
             file.found.incomplete = true;
             return Ok((file.found, UNSEEN_PARTS));

@@ -5,9 +5,11 @@ use std::io::Cursor;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use image::codecs::gif::GifEncoder;
-use image::imageops::{flip_horizontal, thumbnail};
+use image::imageops::{flip_horizontal, replace, thumbnail};
 use image::{DynamicImage, Frame, ImageFormat, Pixel, Rgb, RgbImage, Rgba, RgbaImage};
-use omma_client::{CollectionOptions, Omma, ReadOptions, image_from_content, image_from_embedding};
+use omma_client::{
+    CollectionOptions, Omma, ReadOptions, SearchOptions, image_from_content, image_from_embedding, query,
+};
 use omma_common::error::Reason;
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
@@ -55,6 +57,15 @@ fn gif(scenes: &[u64]) -> Result<Bytes> {
     Ok(file.into())
 }
 
+/// Returns four scenes in two rows.
+fn collage(seeds: [u64; 4]) -> Result<Bytes> {
+    let mut image = RgbImage::new(800, 600);
+    for (position, seed) in (0..).zip(seeds) {
+        replace(&mut image, &scene(seed), position % 2 * 400, position / 2 * 300);
+    }
+    jpeg(&image, 85)
+}
+
 /// Returns a file that is an empty black frame on a white page, and shows a scene on a black one.
 fn hidden_in_alpha(seed: u64, format: ImageFormat) -> Result<Bytes> {
     let picture = scene(seed);
@@ -71,6 +82,40 @@ async fn create_blocklist(omma: &Omma, name: &str, options: CollectionOptions) -
     omma.create_collection_with(name, options).await?;
     let image = image_from_content("banned", jpeg(&scene(BLOCKED), 90)?);
     omma.upsert_images(name, vec![image]).await?.remove(0).result?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pasted_copy_is_found_although_other_blocked_images_resemble_the_upload_more() -> Result<()> {
+    const LIST: &str = "collage-list";
+    const UPLOADS: &str = "collage-uploads";
+    let cluster = Cluster::shared().await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    omma.create_collection(UPLOADS, None).await?;
+    create_blocklist(&omma, LIST, CollectionOptions::default()).await?;
+    let other_collage = |n: u64| {
+        let content = collage([0, 1, 2, 3].map(|position| 100 + 4 * n + position))?;
+        anyhow::Ok(image_from_content(format!("other-{n}"), content))
+    };
+    let others = (0..20).map(other_collage).collect::<Result<_>>()?;
+    for outcome in omma.upsert_images(LIST, others).await? {
+        outcome.result?;
+    }
+
+    let mut crowded_out_count = 0;
+    // With position 4, the collage lacks the blocked scene.
+    for position in 0..=4 {
+        let content = collage([0, 1, 2, 3].map(|n| if n == position { BLOCKED } else { 10 + n }))?;
+        let whole = query::image(content.clone(), 10);
+        let hits = omma.search(LIST, whole, &SearchOptions::default()).await?.hits;
+        crowded_out_count += usize::from(position < 4 && hits.iter().all(|hit| hit.id != "banned"));
+
+        let upload = checked("collage", content, LIST);
+        let outcome = omma.upsert_images(UPLOADS, vec![upload]).await?.remove(0);
+        let found = outcome.result.as_ref().err().map(|error| error.metadata("match_id"));
+        ensure!(found == (position < 4).then_some(Some("banned")), "{outcome:?}");
+    }
+    ensure!(crowded_out_count > 0, "the whole collages find the blocked scene");
     Ok(())
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct FileDuplicates {
     /// Whether a viewer would show frames, pages or other parts that were not searched for.
     pub(crate) has_unseen_parts: bool,
     pub(crate) is_animation: bool,
+    pub(super) content: Bytes,
+    pub(super) thumbnail: Bytes,
 }
 
 impl DuplicateFinder<'_> {
@@ -35,14 +37,15 @@ impl DuplicateFinder<'_> {
         let digest = self.node.run_blocking_for_client(flow.tenant, hash).await;
         let encoder = &self.node.inference.encoder;
         let encoded = encoder
-            .encode_with_frames(content, model.as_slice(), flow, self.collection.deadline)
+            .encode_with_frames(content.clone(), model.as_slice(), flow, self.collection.deadline)
             .await
             .inspect_err(count_rejection)?;
         let has_unseen_parts = has_unseen_parts(&encoded);
         let is_animation = is_animation(&encoded.file_attributes);
 
         let file_attributes = values::encode_attributes(encoded.file_attributes, Bytes::new());
-        let mut values = Values::from([(THUMBNAIL, encoded.thumbnail), (FILE_ATTRIBUTES, file_attributes)]);
+        let thumbnail = encoded.thumbnail;
+        let mut values = Values::from([(THUMBNAIL, thumbnail.clone()), (FILE_ATTRIBUTES, file_attributes)]);
         if let Some(embeddings) = encoded.embeddings.first() {
             values.insert(self.vector_field_id(), embeddings.to_value());
         }
@@ -56,6 +59,8 @@ impl DuplicateFinder<'_> {
             found: merge_frames(self.find_duplicates(queries.collect()).await?),
             has_unseen_parts,
             is_animation,
+            content,
+            thumbnail,
         })
     }
 }

@@ -21,6 +21,7 @@ mod finder;
 mod grouping;
 pub(crate) mod kept_copies;
 mod memberships;
+mod pasted_copies;
 mod quality_signals;
 mod regroup;
 mod remote;
