@@ -87,9 +87,12 @@ pub(super) async fn build<'a>(
         .as_ref()
         .zip(keyword_statistics)
         .map(|(keywords, statistics)| match_threshold::complete_attributes(&keywords.query, statistics));
+    let have_models = fields.iter().all(|(field, _)| field.base_field().has_model());
     let (mut plan, encodings) = match encodings {
         Ok(_) if targets.is_empty() => (plan_without_targets(inputs, keywords), Vec::new()),
         Ok(encodings) => combine(inputs, encodings, keywords, with_regions),
+        // The fields could embed the text, so a node has the wrong model. Keywords alone would give other hits.
+        Err(error) if error.reason == Reason::VectorSpaceMismatch && have_models => return Err(error),
         Err(error) => (fall_back_to_keywords(error, inputs, keywords)?, Vec::new()),
     };
     if encodings

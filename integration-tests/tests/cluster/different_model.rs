@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_client::Omma;
+use omma_client::{Omma, SearchOptions, query};
+use omma_common::error::Reason;
 use omma_integration_tests::admin;
 use omma_integration_tests::client::{image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -91,6 +92,10 @@ async fn node_with_mismatched_model_is_not_ready() -> Result<()> {
     );
     let new_node = cluster.add_node()?;
     ensure!(!becomes_ready(&cluster, new_node).await?, "a new node is ready");
+    let client = cluster.client()?;
+    client.create("images", None).await?;
+    let image = image_with_content("kettle", png(&draw(1, 64, 64))?);
+    client.store("images", vec![image], TIMEOUT).await?;
 
     for (weight, matches_cluster) in [(2.0, false), (1.0, true)] {
         write_weights(model.path(), weight)?;
@@ -104,6 +109,18 @@ async fn node_with_mismatched_model_is_not_ready() -> Result<()> {
                 "node {node} with the weight {weight}"
             );
         }
+
+        // The right model has no text encoder, so keywords replace it. They must not hide that a model is wrong.
+        let search = async |cluster: &Cluster, _| {
+            let omma = Omma::connect(cluster.address()?).await?;
+            let options = SearchOptions::default();
+            match omma.search("images", query::text("kettle", 1), &options).await {
+                Ok(result) => Ok(result.hits.len() == 1),
+                Err(error) if error.reason() == Some(Reason::VectorSpaceMismatch) => Ok(false),
+                Err(error) => Err(error.into()),
+            }
+        };
+        ensure!(cluster.wait_until("a search ends", TIMEOUT, search).await? == matches_cluster);
     }
     Ok(())
 }
