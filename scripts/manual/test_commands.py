@@ -42,7 +42,7 @@ class Network:
 
 def is_runnable(page: Path) -> bool:
     """Returns whether a page has commands to test. deploy/kind/try covers the Docker and Kubernetes pages instead."""
-    if page.stem in ("grpc", "java"):
+    if page in (DOCS / "clients/grpc.md", DOCS / "clients/java.md"):
         return STUBS
     is_local = page.is_relative_to(DOCS) and not page.name.startswith(("kubernetes", "containers"))
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
